@@ -40,7 +40,7 @@ pub(crate) fn key_to_json(key: &LimitedKey) -> Value {
         .map(|job| json!({ "id": job.id, "started_at": job.started_at_ms.and_then(format_epoch_ms) }));
     json!({
         "group": key.group, "key": key.key, "limit": key.limit, "running": key.running,
-        "waited_s": key.waited.map(|waited| waited.as_secs()), "blockers": Vec::from_iter(blockers),
+        "interrupted": key.interrupted, "waited_s": key.waited.map(|waited| waited.as_secs()), "blockers": Vec::from_iter(blockers),
     })
 }
 
@@ -48,8 +48,12 @@ pub(crate) fn key_to_json(key: &LimitedKey) -> Value {
 pub(crate) fn format_key(key: &LimitedKey) -> String {
     let mut object = key_to_json(key);
     let describe = |job: &Blocker| {
-        let start = job.started_at_ms.and_then(format_epoch_ms).map(|at| format!("runs since {at}"));
-        json!({ "id": job.id, "message": start.as_deref().unwrap_or("is on its way to a worker") })
+        let message = match job.started_at_ms.and_then(format_epoch_ms) {
+            _ if job.is_interrupted => "has lost its worker".to_owned(),
+            Some(at) => format!("runs since {at}"),
+            None => "is on its way to a worker".to_owned(),
+        };
+        json!({ "id": job.id, "message": message })
     };
     object["blockers"] = key.blockers.iter().map(describe).collect();
     with_prefix("held_by", &object)

@@ -45,6 +45,11 @@ impl CancelledJobs {
     pub fn contains(&self, job: &Envelope) -> bool {
         self.0.contains(job)
     }
+
+    /// Returns the time of an id's latest cancellation, in milliseconds since the Unix epoch.
+    pub fn cancelled_at(&self, id: Uuid) -> Option<u64> {
+        self.0.cancelled_at(id)
+    }
 }
 
 impl fmt::Debug for CancelledJobs {

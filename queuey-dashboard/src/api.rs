@@ -14,7 +14,7 @@ use axum::{
 };
 use futures_util::stream;
 use queuey_core::{Pause, backend::now_ms, cancel::cancel_jobs};
-use queuey_ops::{Fleet, RemovalMeans, check_edit};
+use queuey_ops::{Fleet, RemovalMeans, check_edit, describe_time};
 use queuey_syntax::auxiliary::DEAD_SUFFIX;
 use serde_json::{json, value::RawValue};
 use tokio::sync::mpsc;
@@ -33,6 +33,8 @@ use crate::{
     format::{capitalize, truncate},
     params::Params,
     payload::compact,
+    schedules::ManualRun,
+    shown::ShownState,
     state::{App, Shared},
 };
 
@@ -48,7 +50,10 @@ type Author = Extension<Operator>;
 pub(crate) fn routes() -> Router<Arc<Shared>> {
     Router::new()
         .route("/queues", get(async |app: App| app.overview().await.map(|view| to_json(&*view))))
-        .route("/workers", get(async |app: App| app.overview().await.map(|view| to_json(&view.workers))))
+        .route(
+            "/workers",
+            get(async |app: App| app.overview().await.map(|view| to_json(&view.with(&view.workers)))),
+        )
         .route("/running", get(async |app: App| app.activity().await.map(|view| to_json(&*view))))
         .route(
             "/job",
@@ -58,6 +63,7 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route("/groups", get(groups))
         .route("/group", get(group))
         .route("/schedules", get(async |app: App| app.schedules().await.map(|view| to_json(&*view))))
+        .route("/schedules/run", post(run_schedule))
         .route("/health", get(async |app: App| app.health().await.map(|view| to_json(&*view))))
         .route("/operations", get(async |app: App| to_json(&json!({ "operations": app.dead.list() }))))
         .route("/dead", get(dead_letters))
@@ -178,21 +184,50 @@ async fn cancel(app: App, form: String) -> Result<StatusCode> {
 }
 
 async fn pause(app: App, author: Author, form: String) -> Result<StatusCode> {
-    let (queue, minutes, why): (String, Option<u32>, Option<String>) = Params::read(&form, |params| {
-        Ok((params.require("queue")?, params.take("minutes")?, params.take("why")?))
-    })?;
+    let (queue, minutes, why, shown): (String, Option<u32>, Option<String>, _) =
+        Params::read(&form, |params| {
+            Ok((
+                params.require("queue")?,
+                params.take("minutes")?,
+                params.take("why")?,
+                ShownState::take(params)?,
+            ))
+        })?;
     let mut pause = Pause::new(author.name(), truncate(&why.unwrap_or_default(), MAX_REASON_CHARS));
     pause.until_ms = minutes.map(|minutes| now_ms() + u64::from(minutes) * 60_000);
-    join_for_queue(&app, &queue, &author).await?.pause(vec![queue], pause).await?;
+    join_for_pause(&app, &queue, &author, &shown).await?.pause(vec![queue], pause).await?;
     app.forget_overview().await;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn resume(app: App, author: Author, form: String) -> Result<StatusCode> {
-    let queue: String = Params::only(&form, "queue")?;
-    join_for_queue(&app, &queue, &author).await?.resume(vec![queue]).await?;
+    let (queue, shown): (String, _) =
+        Params::read(&form, |params| Ok((params.require("queue")?, ShownState::take(params)?)))?;
+    join_for_pause(&app, &queue, &author, &shown).await?.resume(vec![queue]).await?;
     app.forget_overview().await;
     Ok(StatusCode::NO_CONTENT)
+}
+
+async fn run_schedule(app: App, author: Author, form: String) -> Result<Response> {
+    let (key, shown): ((String, String), _) = Params::read(&form, |params| {
+        Ok(((params.require("queue")?, params.require("name")?), ShownState::take(params)?))
+    })?;
+    let (queue, name) = &key;
+    app.broker.ensure_unblocked().await?;
+    let log = app.overview().await?.own_log(queue).ok_or_else(|| unknown_log(queue))?;
+    let mut fleet = join(&app, &log, &author).await?;
+    let mut runs = app.manual_runs.lock().await;
+    let last = runs.get(&key);
+    shown.ensure(&last.map(|run| run.id), || match last {
+        Some(run) => format!("{} has run this schedule, {}", run.by, describe_time(run.at_ms, now_ms())),
+        None => "the dashboard has restarted".to_owned(),
+    })?;
+    let unknown = || Failure::not_found(format!("no worker knows the schedule `{name}` of `{queue}`"));
+    let id = fleet.run_schedule(&*app.broker.backend, queue, name).await?.ok_or_else(unknown)?;
+    runs.insert(key, ManualRun { id, by: author.name().to_owned(), at_ms: now_ms() });
+    drop(runs);
+    app.forget_schedules().await;
+    Ok((Extension(Outcome(format!("enqueued as {id}"))), to_json(&json!({ "id": id }))).into_response())
 }
 
 async fn drain(app: App, author: Author, form: String) -> Result<Response> {
@@ -205,11 +240,14 @@ async fn drain(app: App, author: Author, form: String) -> Result<Response> {
 }
 
 async fn resume_key(app: App, author: Author, form: String) -> Result<Response> {
-    let (queue, name): (String, String) =
-        Params::read(&form, |params| Ok((params.require("queue")?, params.require("name")?)))?;
+    let (queue, name, shown): (String, String, _) = Params::read(&form, |params| {
+        Ok((params.require("queue")?, params.require("name")?, ShownState::take(params)?))
+    })?;
+    app.forget_overview().await;
     let overview = app.overview().await?;
     let key = overview.paused_keys.iter().find(|key| key.queue == queue && key.name == name);
     let key = key.ok_or_else(|| Failure::not_found("this key is no longer paused"))?;
+    shown.ensure(&key.shown_state(), || format!("the key was paused again: {}", key.reason))?;
     let is_resumed =
         in_time(join_for_queue(&app, &queue, &author).await?.resume_key(&queue, &key.pause)).await?;
     tokio::join!(app.forget_overview(), app.forget_health());
@@ -232,23 +270,22 @@ async fn change_delayed(app: App, author: Author, form: String, effect: Effect) 
 }
 
 async fn stop_delayed(app: App, form: String) -> Result<StatusCode> {
-    app.delayed.stop_run(&Params::only::<String>(&form, "queue")?).map(|()| StatusCode::NO_CONTENT)
+    let (queue, shown): (String, _) =
+        Params::read(&form, |params| Ok((params.require("queue")?, ShownState::take(params)?)))?;
+    app.delayed.stop_run(&queue, &shown).map(|()| StatusCode::NO_CONTENT)
 }
 
 async fn set_limit(app: App, form: String) -> Result<Response> {
-    let (name, limit): (String, _) =
-        Params::read(&form, |params| Ok((params.require("name")?, params.take("limit")?)))?;
-    let result = app.outbox()?.set_limit(&name, limit).await?;
+    let result = app.outbox()?.set_limit(&form).await?;
     app.forget_health().await;
     Ok(changed(result))
 }
 
 async fn job_counts(app: App) -> Result<Response> {
     let counts = app.outbox()?.counts().await?;
-    let by_state = counts
-        .as_deref()
+    let by_state = Option::as_deref(&counts)
         .map(|counts| BTreeMap::from_iter(counts.iter().map(|(state, jobs)| (state.as_str(), jobs))));
-    Ok(to_json(&json!({ "counts": by_state })))
+    Ok(to_json(&json!({ "counts": by_state, "read_ms": counts.read_ms })))
 }
 
 async fn jobs(app: App, uri: Uri) -> Result<Response> {
@@ -287,12 +324,26 @@ async fn release_key(app: App, form: String) -> Result<StatusCode> {
     app.outbox()?.release(&form).await.map(|()| StatusCode::NO_CONTENT)
 }
 
+/// Joins the control log of a queue, and fails unless the queue still has the pause that a dialog has shown.
+async fn join_for_pause(app: &App, queue: &str, author: &Operator, shown: &ShownState) -> Result<Fleet> {
+    let fleet = join_for_queue(app, queue, author).await?;
+    let pause = fleet.pause_of(queue);
+    shown.ensure(&pause, || match pause {
+        Some(pause) => format!("the queue was {}", pause.told(now_ms())),
+        None => "the pause has ended".to_owned(),
+    })?;
+    Ok(fleet)
+}
+
 async fn join_for_queue(app: &App, name: &str, author: &Operator) -> Result<Fleet> {
     app.broker.ensure_unblocked().await?;
     let overview = app.overview().await?;
     let log = overview.queues.iter().find(|queue| queue.name == name).and_then(|queue| queue.log.as_ref());
-    let unknown = || Failure::not_found(format!("there is no queue `{name}` with a control log"));
-    join(app, log.ok_or_else(unknown)?, author).await
+    join(app, log.ok_or_else(|| unknown_log(name))?, author).await
+}
+
+fn unknown_log(queue: &str) -> Failure {
+    Failure::not_found(format!("there is no queue `{queue}` with a control log"))
 }
 
 async fn join(app: &App, log: &str, author: &Operator) -> Result<Fleet> {

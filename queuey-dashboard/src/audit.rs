@@ -11,8 +11,9 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use queuey_ops::log_change;
+use tracing::Instrument;
 
-use crate::{failure::Failure, format::truncate, params::Params};
+use crate::{failure::Failure, format::truncate, params::Params, shown::SHOWN};
 
 const MAX_NAME_CHARS: usize = 100;
 const MAX_SUBJECT_CHARS: usize = 4_000;
@@ -72,8 +73,8 @@ impl Default for Operator {
     }
 }
 
-/// Logs the change of a `POST`, with its route as the action and its form as the subject. An invalid request has
-/// changed nothing, and isn't logged.
+/// Runs a `POST` in a task, which outlives a closed page. Logs its change, with the route as the action and the form as the
+/// subject. An invalid request has changed nothing, and isn't logged.
 pub(crate) async fn log_changes(operator: &Operator, request: Request, next: Next) -> Response {
     if request.method().is_safe() {
         return next.run(request).await;
@@ -85,9 +86,16 @@ pub(crate) async fn log_changes(operator: &Operator, request: Request, next: Nex
     };
     let action = parts.uri.path().rsplit("/api/").next().unwrap_or_default().replace('/', " ");
     let change = Change::new(operator, &action, &describe_form(&form));
-    let response = next.run(Request::from_parts(parts, form.into())).await;
-    change.end(result_of(&response));
-    response
+    let changing = async move {
+        let response = next.run(Request::from_parts(parts, form.into())).await;
+        change.end(result_of(&response));
+        response
+    };
+    match tokio::spawn(changing.in_current_span()).await {
+        Ok(response) => response,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        Err(_) => Failure::unavailable("the dashboard was shut down").into_response(),
+    }
 }
 
 /// Lists the parameters of a form, without the text of a payload.
@@ -97,7 +105,13 @@ fn describe_form(form: &str) -> String {
         "new_order_key" => "with an order key".to_owned(),
         _ => format!("{name}: {value}"),
     };
-    Params::parse(form).0.into_iter().map(describe).collect::<Vec<_>>().join("; ")
+    Params::parse(form)
+        .0
+        .into_iter()
+        .filter(|(name, _)| name != SHOWN)
+        .map(describe)
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
 fn result_of(response: &Response) -> Option<Result<String, String>> {

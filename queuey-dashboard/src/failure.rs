@@ -15,11 +15,13 @@ pub(crate) type Result<T, E = Failure> = std::result::Result<T, E>;
 pub(crate) struct Failure {
     pub(crate) status: StatusCode,
     pub(crate) message: String,
+    /// The digest of a state that has changed since a dialog has shown it.
+    pub(crate) shown: Option<String>,
 }
 
 impl Failure {
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Failure { status, message: message.into() }
+        Failure { status, message: message.into(), shown: None }
     }
 
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
@@ -48,7 +50,11 @@ impl From<Error> for Failure {
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        let body = to_json(&json!({ "error": self.message }));
+        let mut body = json!({ "error": self.message });
+        if let Some(shown) = &self.shown {
+            body["shown"] = json!(shown);
+        }
+        let body = to_json(&body);
         // The log of changes reads the extension.
         (self.status, axum::Extension(self), body).into_response()
     }

@@ -38,6 +38,15 @@ pub(crate) fn truncate(text: &str, limit: usize) -> String {
     text.char_indices().nth(limit).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
 }
 
+/// Cuts the middle out of a text with more than `limit` characters, because a chain of errors has its cause at the end.
+pub(crate) fn abridge(text: &str, limit: usize) -> String {
+    let end = text.char_indices().nth_back(limit / 2).map_or(0, |(index, last)| index + last.len_utf8());
+    match text.chars().nth(limit) {
+        Some(_) => format!("{} {}", truncate(text, limit / 2), &text[end..]),
+        None => text.to_owned(),
+    }
+}
+
 /// Converts the first character to upper case.
 pub(crate) fn capitalize(text: &str) -> String {
     text.chars().take(1).flat_map(char::to_uppercase).chain(text.chars().skip(1)).collect()

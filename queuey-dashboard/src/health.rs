@@ -39,7 +39,9 @@ pub(crate) async fn load(
         Some(outbox) => Some(outbox.survey().await),
         None => None,
     };
-    let survey = survey.as_ref().map(|survey| survey.as_deref().map_err(|failure| &*failure.message));
+    let survey = survey
+        .as_ref()
+        .map(|survey| survey.as_deref().map(|survey| &**survey).map_err(|failure| &*failure.message));
     let mut findings = examine_all(&*broker.backend, management, &broker.known, survey).await;
     // Monitors of `api/health` rely on this state, as scripts rely on the exit code of `doctor`.
     for finding in findings.iter_mut().filter(|finding| finding.lacks_worker) {

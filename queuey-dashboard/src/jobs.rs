@@ -9,7 +9,7 @@ use std::{
 use parking_lot::Mutex;
 use queuey_core::{
     control::{JobStage, Minute},
-    outbox::{FinishedJob, StoredRow},
+    outbox::{FinishedJob, FollowUpStatus, StoredRow},
     status::{GroupStatus, Status},
 };
 use queuey_ops::{JobSearch, Sighting, Whereabouts, survey::FoundJob};
@@ -60,6 +60,16 @@ pub(crate) struct JobView {
     /// The key for which the job is held.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) held_by: Option<Limit>,
+    /// The follow-ups of the group with the id.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) follow_ups: Vec<FollowUpStatus>,
+    /// The pause of the job's queue in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) queue_pause: Option<String>,
+    /// The time of the workers' replies. `None` if none was asked.
+    pub(crate) workers_read_ms: Option<u64>,
+    /// The start of the search of the dead letters. `None` if the job needed none.
+    pub(crate) dead_read_ms: Option<u64>,
     /// `true` if `status` is a better answer than the search of the broker.
     #[serde(skip)]
     pub(crate) is_superseded: bool,
@@ -106,6 +116,10 @@ impl JobView {
             held_by: stored.held_by.as_ref().map(|key| Limit::of(key, hidden)),
             status: stored.job.map(|status| hidden.status(status)),
             group: stored.group,
+            follow_ups: Vec::new(),
+            queue_pause: None,
+            workers_read_ms: None,
+            dead_read_ms: None,
             is_superseded,
         }
     }

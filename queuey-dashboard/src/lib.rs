@@ -9,6 +9,7 @@
 mod format;
 mod failure;
 mod params;
+mod shown;
 mod cache;
 mod payload;
 mod rule_words;

@@ -2,7 +2,7 @@
 
 use queuey_core::{
     Error, Pause,
-    backend::format_error_chain,
+    backend::{format_error_chain, now_ms},
     control::control_names,
     control::{BlockedKey, PausedKey},
 };
@@ -18,7 +18,7 @@ use crate::{
     format::counted,
     hidden::Hidden,
     outbox::Outbox,
-    workers::Workers,
+    workers::{Roster, Workers},
 };
 
 #[derive(Debug, Serialize)]
@@ -28,6 +28,12 @@ pub(crate) struct Overview {
     pub(crate) paused_keys: Vec<RatePause>,
     /// Sentences that name the unavailable figures, with the reason.
     pub(crate) missing: Vec<String>,
+    /// The time of the outbox's figures. `None` without a survey of the database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) outbox_read_ms: Option<u64>,
+    /// Sentences about the queues that the view lacks, for the other pages.
+    #[serde(skip)]
+    pub(crate) missing_queues: Vec<String>,
     #[serde(skip)]
     pub(crate) workers: Workers,
     /// `false` if the virtual host may have more queues.
@@ -112,22 +118,36 @@ pub(crate) struct RatePause {
     pub(crate) pause: PausedKey,
 }
 
-pub(crate) async fn load(broker: &Broker, outbox: Option<&Outbox>, hidden: &Hidden) -> Result<Overview> {
+pub(crate) async fn load(
+    broker: &Broker,
+    outbox: Option<&Outbox>,
+    roster: &Roster,
+    hidden: &Hidden,
+) -> Result<Overview> {
     let sources = broker.sources();
     let request = Request { has_rates: true, ..Request::default() };
     let surveying = async { sources.survey(sources.list().await, &request).await };
     let (mut survey, rows) = tokio::join!(surveying, async { Some(outbox?.survey_for_overview().await) });
     broker.ensure_connected().await?;
     let mut stuck_rows = 0;
+    let mut outbox_read_ms = None;
     if let Some(Ok(rows)) = &rows {
+        outbox_read_ms = Some(rows.read_ms);
         survey.add_outbox(rows);
         stuck_rows = rows.queues.iter().map(|rows| rows.late + rows.set_aside).sum();
     }
 
-    let mut workers = Workers::new(&survey.logs, hidden);
+    let mut workers = Workers::new(&survey.logs, roster.update(&survey.logs, now_ms()), hidden);
     let silent = describe_silent(survey.queues.iter().map(|(name, queue)| (&**name, queue.silent_on_log())));
     workers.missing.extend(silent.map(|text| text + "."));
     let mut missing = describe_uncounted(&survey);
+    let mut missing_queues = missing.clone();
+    // An application that names its queues needs no list.
+    if let Err(why) = &survey.listed
+        && (broker.management.is_some() || broker.known.is_empty())
+    {
+        missing_queues.push(format!("Only the queues that were named or listed earlier are covered: {why}."));
+    }
     missing.extend(workers.missing.iter().cloned());
     missing.extend(describe_gaps(&survey));
     if let Some(Err(why)) = rows {
@@ -137,6 +157,8 @@ pub(crate) async fn load(broker: &Broker, outbox: Option<&Outbox>, hidden: &Hidd
     let pauses = paused_keys(&survey.logs.reports);
     Ok(Overview {
         missing,
+        outbox_read_ms,
+        missing_queues,
         workers,
         is_complete: survey.listed.is_ok() && !has_failure,
         stuck_rows,
@@ -186,6 +208,21 @@ fn describe_gaps(survey: &Survey) -> impl Iterator<Item = String> + use<> {
 }
 
 impl Overview {
+    /// Returns the sentences about the queues and the workers that the view lacks.
+    pub(crate) fn missing_workers(&self) -> Vec<String> {
+        [&self.missing_queues[..], &self.workers.missing].concat()
+    }
+
+    /// Returns the pause of a queue in words, if it has one.
+    pub(crate) fn describe_pause(&self, name: &str) -> Option<String> {
+        let queue = self.queue(name).ok()?;
+        match &queue.paused {
+            Some(pause) => Some(pause.told(now_ms())),
+            None => (queue.paused_workers > 0)
+                .then(|| format!("paused on {}", counted(queue.paused_workers, "worker"))),
+        }
+    }
+
     pub(crate) fn queue(&self, name: &str) -> Result<&Queue> {
         let queue = self.queues.iter().find(|queue| queue.name == name);
         queue.ok_or_else(|| Failure::not_found(format!("the queue `{name}` is unknown")))
@@ -277,6 +314,11 @@ impl Queue {
 }
 
 impl RatePause {
+    /// Returns the state that the dialog "Resume" shows. The times of a breaker differ between reports.
+    pub(crate) fn shown_state(&self) -> Option<(u64, u64)> {
+        (!self.pause.is_breaker).then_some((self.since_ms, self.until_ms))
+    }
+
     fn new(queue: String, pause: PausedKey, hidden: &Hidden) -> Self {
         RatePause {
             // A breaker has no hashes.

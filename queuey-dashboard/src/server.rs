@@ -176,7 +176,11 @@ impl Dashboard {
     /// Only `id` and `payload` in a filter, and `fingerprint`, may be repeated. A failure returns
     /// `{"error": "…"}`. Instead of a `snapshot`, a request can pass the `fingerprint` of each dead letter. A
     /// snapshot is kept in the memory of one process, and an unknown snapshot returns 409. `is_lower_bound`
-    /// and `lower_bounds` mark counts that may be too low.
+    /// and `lower_bounds` mark counts that may be too low. `read_ms` is the time of a view, and `missing` names the sources that
+    /// have failed.
+    ///
+    /// The pages add the parameter `shown` to a `POST`. It is a digest of the state that they show, and any other state returns
+    /// 409. A request without it acts on any state.
     ///
     /// Requests from other sites are refused, except links. Without TLS, another site can also send a `GET`,
     /// but can't read the response. Text from jobs is escaped, and the content security policy forbids frames
@@ -189,9 +193,10 @@ impl Dashboard {
     /// | `GET /queues`, `/workers`, `/running`, `/jobs/counts`, `/groups`, `/schedules`, `/health`, `/operations` | none |
     /// | `GET /job`, `/group` | `id`; repeat the request while `is_searching` is set |
     /// | `GET /jobs` | `tag`, `type`, `queue`, `group`, `state`, `limit`; `after` is the `next` of the previous page |
-    /// | `GET /delayed` | `queue`, `kind`, filters; `read_after`, a time in Unix milliseconds, starts a scan unless a later one exists |
+    /// | `GET /delayed` | `queue`, `kind`, filters, `due_after`, `due_before`; `from` is the `next` of the previous page; `read_after`, a time in Unix milliseconds, starts a scan unless a later one exists |
     /// | `POST /delayed/run`, `/delayed/stop` | `queue`; for a run also the `scan`, a `kind` or an `id`, and optionally a `rate` |
     /// | `POST /delayed/rm` | `queue`, `scan`, and a `kind`, an `id` or `cancelled=true` |
+    /// | `POST /schedules/run` | `queue` and `name` of a schedule |
     /// | `POST /rate-keys/resume` | `queue` and `name` of a listed key |
     /// | `GET /dead` | `queue`, filters, `page`, `order=newest`; repeat the request until `finished_ms` is set |
     /// | `GET /export`, `POST /delete` | `queue`, `limit`, filters |
@@ -200,7 +205,7 @@ impl Dashboard {
     /// | `POST /waive` | `id` of a member |
     /// | `POST /stop`, `/drain` | `id` of the operation or worker |
     /// | `POST /pause`, `/resume` | `queue`; for a pause also `minutes` and `why` |
-    /// | `GET /outbox` | `key`, to search for a unique key |
+    /// | `GET /outbox` | `key`, to search for a unique key or a key with a concurrency |
     /// | `POST /outbox/put-back`, `/outbox/delete` | `row`, which must be set aside |
     /// | `POST /outbox/limit` | `name` of a listed key, and `limit`; without it, the limit of the job type applies again |
     /// | `POST /outbox/release` | `name` and `id` of a listed unique key |

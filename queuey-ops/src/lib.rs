@@ -54,7 +54,7 @@ pub use {
     broker::scan_memory::max_unacknowledged,
     broker::shards::{find_shards, recorded_shards, total_ready},
     dead::encoding::as_utf8,
-    delayed::{DelayedGroup, DelayedMatches, RemovalMeans},
+    delayed::{DelayedGroup, DelayedMatches, DueOrder, RemovalMeans},
     fleet::count_silent,
     fleet::job_search::{dead_job, parse_job_id},
     fleet::place::Place,
@@ -63,8 +63,8 @@ pub use {
     fleet::renames::{possible_logs, schedule_owner},
     queue::{is_quorum, is_shard, peek, refuse_delay_queue},
     relocate::ensure_selectable,
-    selection::reasons::reason_group,
     selection::letter::short_reason,
+    selection::reasons::reason_group,
     store::backlog::OutboxBacklog,
     store::moving::{OutboxMove, OutboxMovePlan},
     store::outbox::{
@@ -72,6 +72,6 @@ pub use {
     },
     store::status::{describe_group, describe_status},
     store::tagged::{count_tagged, list_jobs},
-    time::{describe_time, format_duration, parse_time},
+    time::{describe_time, format_duration, parse_future_time, parse_time},
     topology::{delayed_in_place, held_for, is_stream},
 };

@@ -1,6 +1,6 @@
 //! Parses the times of a filter, and describes times.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jiff::{Span, SpanRelativeTo, Timestamp, civil::DateTime, tz::TimeZone};
 
@@ -11,6 +11,24 @@ use jiff::{Span, SpanRelativeTo, Timestamp, civil::DateTime, tz::TimeZone};
 ///
 /// A message for the user, with examples.
 pub fn parse_time(text: &str) -> Result<SystemTime, String> {
+    parse(text, "how long ago", SystemTime::checked_sub)
+}
+
+/// Parses like [`parse_time`], but takes a duration for the time from now on.
+///
+/// # Errors
+///
+/// A message for the user, with examples.
+pub fn parse_future_time(text: &str) -> Result<SystemTime, String> {
+    parse(text, "how long from now", SystemTime::checked_add)
+}
+
+/// Parses a time, or a duration that `shift` applies to the present. `meaning` names that duration in errors.
+fn parse(
+    text: &str,
+    meaning: &str,
+    shift: fn(&SystemTime, Duration) -> Option<SystemTime>,
+) -> Result<SystemTime, String> {
     if let Ok(time) = text.parse::<Timestamp>() {
         return to_system_time(time);
     }
@@ -23,15 +41,13 @@ pub fn parse_time(text: &str) -> Result<SystemTime, String> {
     }
     // The parser of spans would read `06:45:00` as six hours and 45 minutes.
     if text.contains(':') && text.trim().chars().all(|it| it.is_ascii_digit() || ":.".contains(it)) {
-        return Err(format!("`{text}` has no date; write `2026-12-18T03:00:00Z`, or how long ago: `90m`"));
+        return Err(format!("`{text}` has no date; write `2026-12-18T03:00:00Z`, or {meaning}: `90m`"));
     }
-    let invalid = || {
-        format!("`{text}` is not a valid time; write `2026-12-18T03:00:00Z`, or how long ago: `90m`, `30d`")
-    };
-    let ago = text.parse::<Span>().map_err(|_| invalid())?;
-    let ago = ago.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
-    let ago = ago.abs().try_into().map_err(|_| invalid())?;
-    SystemTime::now().checked_sub(ago).ok_or_else(invalid)
+    let invalid =
+        || format!("`{text}` is not a valid time; write `2026-12-18T03:00:00Z`, or {meaning}: `90m`, `30d`");
+    let span = text.parse::<Span>().map_err(|_| invalid())?;
+    let distance = span.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
+    shift(&SystemTime::now(), distance.abs().try_into().map_err(|_| invalid())?).ok_or_else(invalid)
 }
 
 fn to_system_time(time: Timestamp) -> Result<SystemTime, String> {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use queuey_core::{
     BoxError, Envelope,
     outbox::{
-        Erasure, FinishedJob, HeldKey, KeyFilter, LimitedKey, OutboxSurvey, OutboxTables, RowFilter,
-        StateCounts, StoredRow, TablesReply,
+        Erasure, FinishedJob, FollowUpStatus, HeldKey, KeyFilter, LimitedKey, OutboxSurvey, OutboxTables,
+        RowFilter, StateCounts, StoredRow, TablesReply,
     },
     status::{GroupStatus, JobFilter, JobPage, Status},
     store::{KeyLimit, readdress, sql_millis},
@@ -170,6 +170,10 @@ impl<DB: Database> OutboxTables for Tables<DB> {
         reply(async move { self.reader().group(id).await })
     }
 
+    fn follow_ups(&self, group: Uuid) -> TablesReply<'_, Vec<FollowUpStatus>> {
+        reply(async move { self.reader().follow_ups(group).await })
+    }
+
     fn groups(&self, count: u32) -> TablesReply<'_, Vec<GroupStatus>> {
         reply_of!(self, Mode::Scan, |tx, scope| groups::newest(tx, scope, limit(Some(count))))
     }
@@ -182,7 +186,7 @@ impl<DB: Database> OutboxTables for Tables<DB> {
         reply(async move { Statuses::new(self.pool()).waive(member).await })
     }
 
-    fn limited_keys<'a>(&'a self, group: &'a str, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>> {
+    fn limited_keys<'a>(&'a self, group: Option<&'a str>, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>> {
         reply_of!(self, Mode::Read, |tx, scope| keys_named(tx, scope, group, key))
     }
 

@@ -56,7 +56,7 @@ pub(super) async fn list(database: &Database, context: &Context) -> Result<Exit>
 pub(super) async fn set(args: &LimitArgs, database: &Database, context: &Context) -> Result<Exit> {
     context.ensure_confirmable("changing a limit")?;
     let (tables, text) = (database.tables().await?, args.key.as_deref().unwrap_or_default());
-    let mut keys = tables.limited_keys(&args.group, text).await.map_err(database_failure)?;
+    let mut keys = tables.limited_keys(Some(&args.group), text).await.map_err(database_failure)?;
     keys.retain(|key| args.set.as_ref().is_none_or(|set| *set == key.set));
     ensure_one_scope(&keys.iter().map(|key| key.scope.clone()).collect())?;
     if keys.is_empty() && args.idle {
@@ -103,7 +103,8 @@ pub(super) async fn set(args: &LimitArgs, database: &Database, context: &Context
 
 /// Returns `false` if nothing shows that the group of a key exists.
 async fn has_jobs_in_group(key: &LimitedKey, database: &Database) -> bool {
-    let has_jobs = |other: &LimitedKey| other.group == key.group && other.running + other.held > 0;
+    let has_jobs =
+        |other: &LimitedKey| other.group == key.group && other.running + other.interrupted + other.held > 0;
     // Only jobs create a key without an own limit.
     let is_of_jobs = !key.id.is_empty() && !key.has_own_limit;
     is_of_jobs

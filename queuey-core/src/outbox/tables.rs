@@ -51,6 +51,10 @@ pub trait OutboxTables: Send + Sync + 'static {
     #[doc(hidden)]
     fn group_status(&self, id: Uuid) -> TablesReply<'_, Option<GroupStatus>>;
 
+    /// Returns the follow-ups that a group has. The list is empty for an unknown group.
+    #[doc(hidden)]
+    fn follow_ups(&self, group: Uuid) -> TablesReply<'_, Vec<FollowUpStatus>>;
+
     /// Lists up to `limit` groups, the newest first. The upper limit is 1,000.
     #[doc(hidden)]
     fn groups(&self, limit: u32) -> TablesReply<'_, Vec<GroupStatus>>;
@@ -64,10 +68,10 @@ pub trait OutboxTables: Send + Sync + 'static {
     #[doc(hidden)]
     fn waive(&self, member: Uuid) -> TablesReply<'_, bool>;
 
-    /// Finds a key of a concurrency group in each scope and queue set, if it holds or runs jobs, or has its own limit.
-    /// The field `held` stays zero.
+    /// Finds a key in each scope and queue set, if it holds or runs jobs, or has its own limit. Without a concurrency group,
+    /// finds it in all groups.
     #[doc(hidden)]
-    fn limited_keys<'a>(&'a self, group: &'a str, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>>;
+    fn limited_keys<'a>(&'a self, group: Option<&'a str>, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>>;
 
     /// Sets the own limit of a key. Zero pauses the key, and `None` restores the limit of its jobs. Returns
     /// `false` if the key no longer has jobs or an own limit. A key without an id is created from its names.
@@ -137,6 +141,25 @@ pub struct FinishedJob {
     pub queue: Option<String>,
 }
 
+/// A follow-up of a group.
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct FollowUpStatus {
+    /// `then`, `on_failure` or `finally`.
+    pub kind: &'static str,
+    /// The id that the job has or will have.
+    pub id: Uuid,
+    /// Name of the job type. `None` if the stored job is malformed.
+    #[serde(rename = "type")]
+    pub job_type: Option<String>,
+    /// True once the group has enqueued the job.
+    pub is_enqueued: bool,
+    /// True from the enqueue until the job has finished. A dead letter stays open.
+    pub is_open: bool,
+    /// `None` before the enqueue, and for a job without a status.
+    pub state: Option<JobState>,
+}
+
 /// A job that has a place of a [`LimitedKey`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize)]
 #[non_exhaustive]
@@ -145,6 +168,8 @@ pub struct Blocker {
     pub id: Uuid,
     /// Start of its run, in milliseconds since the Unix epoch. `None` while the job is on its way to a worker.
     pub started_at_ms: Option<u64>,
+    /// True if that run has lost its worker.
+    pub is_interrupted: bool,
 }
 
 /// The state of an outbox.
@@ -190,12 +215,16 @@ pub struct LimitedKey {
     pub has_own_limit: bool,
     /// Number of jobs that run.
     pub running: u64,
+    /// Number of jobs that have lost their worker, and still have their place.
+    pub interrupted: u64,
     /// Number of jobs that wait for a place.
     pub held: u64,
     /// The longest time for which one of the next held jobs has been due. `None` if that is unknown, or if no job is held.
     pub waited: Option<Duration>,
     /// Up to five of the jobs that have the key's places.
     pub blockers: Vec<Blocker>,
+    /// Number of the further jobs that have a place.
+    pub more_blockers: u64,
 }
 
 /// The numbers of rows of one queue.

@@ -295,6 +295,10 @@ pub struct GroupStatus {
     pub created_at_ms: u64,
     /// Time from which a group with open members counts as failed.
     pub deadline_ms: u64,
+    /// True if a follow-up is enqueued and has yet to finish.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub has_open_follow_up: bool,
 }
 
 impl GroupStatus {

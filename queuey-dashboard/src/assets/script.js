@@ -3,12 +3,14 @@
 const IDLE_INTERVAL_MS = 2500;
 const BUSY_INTERVAL_MS = 400;
 const REQUEST_TIMEOUT_MS = 30000;
+// Browsers refuse a larger request that is to outlive its page.
+const MAX_KEEPALIVE_BYTES = 60000;
 
 const find = (selector) => document.querySelector(selector);
 const [nav, main, banner, dialog, form] = ["nav", "main", "#banner", "dialog", "dialog form"].map(find);
 const findAll = (selector) => [...document.querySelectorAll(selector)];
-// Fingerprints of the ticked rows. They outlast the rows, which vanish while the queue is read again.
-const tickedRows = new Set();
+// Fingerprints of the ticked rows. They outlast the rows, which vanish while the queue is read again, and the page.
+const tickedRows = new Set(JSON.parse(sessionStorage.getItem("queuey-ticks")));
 let timer, request, action;
 
 function schedule(delay = find("[data-busy]") ? BUSY_INTERVAL_MS : IDLE_INTERVAL_MS) {
@@ -19,8 +21,8 @@ function schedule(delay = find("[data-busy]") ? BUSY_INTERVAL_MS : IDLE_INTERVAL
 function reload() {
   if (document.hidden) return;
   const url = new URL(location.href);
-  // Any earlier scan is accepted, so that an open page doesn't read the dead letters repeatedly.
-  url.searchParams.set("newer_than", "0");
+  // An open page keeps its scan, so that it doesn't read a queue repeatedly. A scan that it has refused as too old stays hidden.
+  url.searchParams.set("newer_than", find("[data-newer-than]")?.dataset.newerThan ?? "0");
   request?.abort();
   // Unlike DOMParser, this request parses HTML without an exception from the Trusted Types policy.
   request = Object.assign(new XMLHttpRequest(), { responseType: "document", timeout: REQUEST_TIMEOUT_MS });
@@ -49,6 +51,7 @@ function show(page, isOk) {
 
 // Shows the ticks, and their number on their buttons.
 function showTicks() {
+  sessionStorage.setItem("queuey-ticks", JSON.stringify([...tickedRows]));
   for (const tick of findAll(".tick")) tick.checked = tickedRows.has(tick.value);
   const [all, rows, ticked] = [find("#tick-all"), findAll(".tick").length, findAll(".tick:checked").length];
   if (!all) return;
@@ -104,6 +107,11 @@ function ask(button) {
   find("#refusal").textContent = "";
   Object.assign(find("#confirm"), { textContent: button.textContent, className: action.route });
   for (const fields of form.querySelectorAll("fieldset")) fields.disabled = fields.name !== action.fields;
+  action.params = new URLSearchParams(action.params);
+  for (const field of form.querySelectorAll("fieldset:enabled [name]")) {
+    if (action.params.has(field.name)) field.value = action.params.get(field.name);
+    action.params.delete(field.name);
+  }
   if (action.fields === "edit") {
     const entry = button.closest(".entry");
     form.elements.new_payload.value = entry.querySelector(".payload").textContent;
@@ -124,14 +132,18 @@ async function post(event) {
     const headers = { "X-Queuey-Dashboard": "1" };
     // `fetch` refuses an address with a password, which a relative address inherits from the page.
     const url = Object.assign(new URL(`api/${action.route}`, location.href), { username: "", password: "" });
+    const keepalive = body.toString().length < MAX_KEEPALIVE_BYTES;
     // A redirect to a login page would otherwise look like a success.
-    const response = await fetch(url, { method: "POST", headers, body, redirect: "error" });
+    const response = await fetch(url, { method: "POST", headers, body, keepalive, redirect: "error" });
     if (response.ok) {
       for (const fingerprint of body.getAll("fingerprint")) tickedRows.delete(fingerprint);
+      showTicks();
       dialog.close();
       find("#operations")?.scrollIntoView({ block: "nearest" });
     } else {
-      const { error } = await response.json().catch(() => ({}));
+      const { error, shown } = await response.json().catch(() => ({}));
+      // The error describes the new state, so the next confirmation applies to that.
+      if (shown) action.params.set("shown", shown);
       find("#refusal").textContent = error ?? `The request failed with status ${response.status}.`;
     }
   } catch {

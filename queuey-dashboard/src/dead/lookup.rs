@@ -17,7 +17,7 @@ const STEP_TIME: Duration = Duration::from_millis(500);
 /// Progress and result of one search.
 #[derive(Default)]
 pub(crate) struct Lookup {
-    started_ms: u64,
+    pub(crate) started_ms: u64,
     /// Time of the job's latest settlement at the start. A later settlement outdates the result.
     settled_ms: Option<u64>,
     /// The queues that are left, the next one last.

@@ -63,6 +63,9 @@ pub(crate) struct Operation {
     /// Maximum number of dead letters to process: the number that the user confirmed.
     pub(crate) limit: u64,
     pub(crate) done: u64,
+    /// Number of the confirmed dead letters that someone else had removed.
+    #[serde(skip)]
+    gone: u64,
     /// `None` while the operation runs.
     pub(crate) finished_ms: Option<u64>,
     pub(crate) problems: Vec<String>,
@@ -98,7 +101,7 @@ impl Operations {
         let running = Running(self.register(author, &task, reader.letters.progress())?);
         let (started, operations) = (running.0.current(), self.clone());
         tokio::spawn(async move {
-            task.run(&reader, move |problems| operations.finish(&running, problems)).await;
+            task.run(&reader, move |gone, problems| operations.finish(&running, gone, problems)).await;
         });
         Ok(started)
     }
@@ -107,7 +110,10 @@ impl Operations {
         let mut recent = self.recent.lock();
         let id = recent.last().map_or(1, |record| record.view.borrow().id + 1);
         if recent.len() >= MAX_OPERATIONS {
-            let oldest = recent.iter().position(|record| record.view.borrow().finished_ms.is_some());
+            let ended =
+                recent.iter().enumerate().filter(|(_, record)| record.view.borrow().finished_ms.is_some());
+            let oldest =
+                ended.min_by_key(|(_, record)| record.current().is_unfinished()).map(|(index, _)| index);
             let busy = || Failure::unavailable("too many operations are running; try again later");
             recent.remove(oldest.ok_or_else(busy)?);
         }
@@ -121,6 +127,7 @@ impl Operations {
             filter: truncate(&filter, MAX_FILTER_CHARS),
             limit: task.limit,
             done: 0,
+            gone: 0,
             finished_ms: None,
             problems: Vec::new(),
         });
@@ -129,7 +136,7 @@ impl Operations {
         Ok(record)
     }
 
-    fn finish(&self, Running(record): &Running, mut problems: Vec<String>) {
+    fn finish(&self, Running(record): &Running, gone: u64, mut problems: Vec<String>) {
         let Operation { kind, queue, done, limit, .. } = record.current();
         if kind != Kind::Export {
             self.scans.forget(&queue);
@@ -137,6 +144,7 @@ impl Operations {
         if done < limit && self.is_shutting_down.load(Relaxed) {
             problems.push("the dashboard was shut down".to_owned());
         }
+        record.view.send_modify(|view| view.gone = gone);
         record.finish(problems);
     }
 
@@ -187,6 +195,16 @@ fn describe_subject(task: &Task, filter: &str) -> String {
     let listed = task.only.as_ref().map(|only| format!("; {} confirmed", count(only.len() as u64)));
     let separator = if filter.is_empty() { "" } else { "; " };
     format!("queue: {}{}{separator}{filter}", task.selection.queue, listed.unwrap_or_default())
+}
+
+impl Operation {
+    /// Returns `true` for a replay or a deletion that has ended before its last dead letter.
+    pub(crate) fn is_unfinished(&self) -> bool {
+        self.kind != Kind::Export
+            && self.finished_ms.is_some()
+            && self.done + self.gone < self.limit
+            && !self.problems.is_empty()
+    }
 }
 
 impl Record {

@@ -27,6 +27,10 @@ pub(crate) const INPUTS: [(&str, &str, &str); 11] = [
 
 pub(crate) const SHARED_INPUTS: &[(&str, &str, &str)] = INPUTS.split_at(7).0;
 
+/// The filters that apply only to delayed jobs.
+pub(crate) const DUE_INPUTS: [(&str, &str, &str); 2] =
+    [("due_after", "Due after", "e.g. 2h or 2026-12-18T03:00Z"), ("due_before", "Due before", "e.g. 30m")];
+
 /// A queue, and a filter on its dead letters or delayed jobs.
 #[derive(Debug, Clone)]
 pub(crate) struct Selection {
@@ -74,7 +78,8 @@ impl Selection {
 }
 
 pub(crate) fn describe_condition(name: &str, value: &str) -> String {
-    let label = INPUTS.iter().find(|(own, ..)| *own == name).map_or("Error like", |(_, label, _)| label);
+    let input = INPUTS.iter().chain(&DUE_INPUTS).find(|(own, ..)| *own == name);
+    let label = input.map_or("Error like", |(_, label, _)| label);
     format!("{label}: {}", if name == "payload" { value.trim_start_matches('/') } else { value })
 }
 

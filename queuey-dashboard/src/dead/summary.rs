@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::tally::{Counter, Tally};
 use crate::{
-    format::{epoch_ms, truncate},
+    format::{abridge, epoch_ms, truncate},
     hidden::{Hidden, Shown},
     payload::{self, MAX_FIELDS, PLACEHOLDER},
 };
@@ -107,12 +107,13 @@ impl Summary {
 
     fn add_to_group(&mut self, cause: &str, reason: &str, dead_ms: Option<u64>) {
         let like = reason_group(reason);
-        let (key, reason) =
-            ((truncate(cause, MAX_NAME_CHARS), like.clone()), truncate(reason, MAX_NAME_CHARS));
-        let (shared, last_ms) = self.groups.add(key, MAX_COUNTERS, || (reason.clone(), None));
+        let key = (truncate(cause, MAX_NAME_CHARS), like.clone());
+        let words = Vec::from_iter(reason.split_whitespace());
+        let first = || (abridge(&words.join(" "), MAX_REASON_CHARS), None);
+        let (shared, last_ms) = self.groups.add(key, MAX_COUNTERS, first);
         *last_ms = dead_ms.max(*last_ms);
-        if *shared != reason {
-            *shared = shared_words(shared, &reason, &like);
+        if !shared.split(' ').eq(words.iter().copied()) {
+            *shared = shared_words(shared, &words, like);
         }
     }
 
@@ -174,14 +175,14 @@ impl Summary {
     }
 }
 
-/// Returns the words that two reasons share. Each other word comes from `like`, the pattern of their group.
-fn shared_words(one: &str, other: &str, like: &str) -> String {
-    let patterns = like.split(' ').chain(std::iter::repeat("…"));
-    let words = one.split_whitespace().zip(other.split_whitespace()).zip(patterns);
-    words
-        .map(|((one, other), pattern)| if one == other { one } else { pattern })
-        .collect::<Vec<_>>()
-        .join(" ")
+/// Returns the words that two reasons share. Each other word comes from `like`, the pattern of their group. Returns that pattern
+/// for a reason that is too long to have a word in it for each of its own.
+fn shared_words(one: &str, other: &[&str], like: String) -> String {
+    if [one, &like].iter().any(|text| text.split(' ').count() != other.len()) {
+        return like;
+    }
+    let words = one.split(' ').zip(other).zip(like.split(' '));
+    Vec::from_iter(words.map(|((one, other), pattern)| if one == *other { one } else { pattern })).join(" ")
 }
 
 fn counts(values: &Tally<String>) -> Counts {

@@ -40,13 +40,13 @@ struct Missed {
 }
 
 impl Task {
-    /// Waits for the queue and runs the task. Calls `finish` with the reasons why dead letters were left out,
-    /// before the next reader starts.
-    pub(super) async fn run(mut self, reader: &Reader, finish: impl FnOnce(Vec<String>)) {
+    /// Waits for the queue and runs the task. Calls `finish` with the number of the dead letters that were already
+    /// gone and the reasons why any were left out, before the next reader starts.
+    pub(super) async fn run(mut self, reader: &Reader, finish: impl FnOnce(u64, Vec<String>)) {
         let is_slow = matches!(self.action, Action::Replay { rate: Some(_), .. });
         let _slow = if is_slow { reader.lock_for_slow_replay().await } else { None };
         let Some(guard) = reader.lock().await else {
-            return finish(vec!["stopped before the start".to_owned()]);
+            return finish(0, vec!["stopped before the start".to_owned()]);
         };
         let mut guard = Some(guard);
         let work = async {
@@ -64,10 +64,10 @@ impl Task {
             Ok(Missed { problem, gone: gone + earlier.gone, unseen: unseen.max(earlier.unseen) })
         };
         let missed: Result<Missed> = work.await;
-        finish(match missed {
-            Ok(missed) => missed.describe(reader.letters.progress().is_stopped()),
-            Err(error) => vec![format_error_chain(&error)],
-        });
+        match missed {
+            Ok(missed) => finish(missed.gone, missed.describe(reader.letters.progress().is_stopped())),
+            Err(error) => finish(0, vec![format_error_chain(&error)]),
+        }
         reader.settle().await;
     }
 

@@ -11,6 +11,7 @@ use crate::{
 };
 
 const MAX_PAYLOAD_CHARS: usize = 20_000;
+const MAX_PREVIEW_CHARS: usize = 200;
 
 #[derive(Clone, Serialize)]
 pub(crate) struct Entry {
@@ -24,6 +25,9 @@ pub(crate) struct Entry {
     pub(crate) reason: String,
     pub(crate) errors: Vec<AttemptError>,
     pub(crate) payload: String,
+    /// The start of the payload, in one line.
+    #[serde(skip)]
+    pub(crate) preview: String,
     #[serde(skip)]
     is_in_outbox: bool,
 }
@@ -64,6 +68,7 @@ pub(super) fn to_entry(job: &DelayedJob) -> Entry {
         is_in_outbox: job.scope.is_some(),
         reason: info.reason.clone(),
         errors: envelope.map(queuey_core::Envelope::attempt_errors).unwrap_or_default(),
+        preview: envelope.map(|job| truncate(job.payload.get(), MAX_PREVIEW_CHARS)).unwrap_or_default(),
         payload: envelope
             .map(|job| truncate(&indent(job.payload.get()), MAX_PAYLOAD_CHARS))
             .unwrap_or_default(),

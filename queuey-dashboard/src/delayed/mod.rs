@@ -10,7 +10,7 @@ use std::{
 use parking_lot::Mutex;
 use queuey_core::backend::now_ms;
 use queuey_ops::{
-    DelayKind, DelayedGroup, DelayedJobs, DelayedMatches, Filter, OperationProgress, RemovalMeans, Ticket,
+    DelayKind, DelayedGroup, DelayedJobs, DelayedMatches, OperationProgress, RemovalMeans, Ticket,
     Whereabouts,
 };
 use serde::Serialize;
@@ -18,17 +18,19 @@ use uuid::Uuid;
 
 use crate::{
     audit::Operator,
-    dead::selection::Selection,
     failure::{Failure, Result},
     hidden::Hidden,
     params::Params,
+    shown::ShownState,
 };
 
+mod query;
 mod entry;
 mod run;
 
 pub(crate) use entry::Entry;
 use entry::to_entry;
+pub(crate) use query::{PageStart, Query};
 use run::Choice;
 pub(crate) use run::{Effect, Run, RunRequest};
 
@@ -50,17 +52,16 @@ pub(crate) struct Delayed {
     turn: tokio::sync::Mutex<()>,
 }
 
-/// A queue, and a filter on its delayed jobs.
-pub(crate) struct Query {
-    pub(crate) params: Params,
-    /// The id of the newest scan that is too old. `None` accepts that there is no scan.
-    read_after: Option<u64>,
-    filter: Filter,
-    kind: Option<DelayKind>,
-}
-
+#[derive(Default)]
 struct Scan {
     params: Params,
+    from: Option<PageStart>,
+    /// `None` while the scan runs.
+    finished_ms: Option<u64>,
+    /// Number of the matches that were dropped, because they have become due since.
+    became_due: u64,
+    /// `true` if the scan has probably missed jobs.
+    is_partial: bool,
     progress: OperationProgress,
     /// `None` while the scan runs.
     matches: Option<DelayedMatches<Entry>>,
@@ -84,6 +85,14 @@ pub(crate) struct ScanView {
     pub(crate) id: u64,
     /// `None` while the scan runs.
     pub(crate) matched: Option<u64>,
+    /// `true` if further jobs probably match.
+    pub(crate) is_lower_bound: bool,
+    /// Number of further matches, which have become due since the scan.
+    pub(crate) became_due: u64,
+    /// Number of the matches on earlier pages.
+    pub(crate) skipped: u64,
+    /// The value of `from` for the next page. `None` at the end.
+    pub(crate) next: Option<PageStart>,
     /// Number of further matches, which are cancelled.
     pub(crate) cancelled: u64,
     pub(crate) groups: Vec<DelayedGroup>,
@@ -100,18 +109,6 @@ pub(crate) struct ScanView {
     pub(crate) progress: OperationProgress,
 }
 
-impl Query {
-    pub(crate) fn parse(mut params: Params, hidden: &Hidden) -> Result<Self> {
-        params.take::<String>("newer_than")?;
-        let read_after = params.take("read_after")?;
-        let mut rest = params.clone();
-        let kind = rest.take("kind")?;
-        let filter = Selection::parse(rest, hidden)?.filter;
-        params.0.sort();
-        Ok(Query { params, read_after, filter, kind })
-    }
-}
-
 impl Delayed {
     pub(crate) fn new(hidden: Arc<Hidden>) -> Arc<Self> {
         Arc::new(Delayed {
@@ -126,23 +123,10 @@ impl Delayed {
         self.start_scan_if_asked(query, jobs)?;
         let run = self.runs.lock().get(query.params.get("queue")).cloned();
         let run = run.filter(|run| run.finished_ms.is_none_or(|at| now_ms() < at + RESULT_TTL_MS));
-        let scans = self.scans.lock();
-        let scan = scans.iter().find(|(_, scan)| scan.params == query.params).map(|(id, scan)| ScanView {
-            id: *id,
-            matched: scan.matches.as_ref().map(DelayedMatches::total),
-            jobs: scan
-                .matches
-                .iter()
-                .flat_map(DelayedMatches::first)
-                .map(|(_, entry)| entry.clone())
-                .collect(),
-            cancelled: scan.cancelled.len() as u64,
-            groups: scan.matches.as_ref().map(DelayedMatches::groups).unwrap_or_default(),
-            advice: scan.advice.clone(),
-            missing: scan.missing.clone(),
-            counts: scan.matches.as_ref().map(DelayedMatches::counts).unwrap_or_default(),
-            progress: scan.progress.clone(),
-        });
+        let mut scans = self.scans.lock();
+        let is_recent = |scan: &Scan| scan.finished_ms.is_none_or(|at| at > query.newer_than);
+        let scan = scans.iter_mut().find(|(_, scan)| scan.answers(query) && is_recent(scan));
+        let scan = scan.map(|(id, scan)| scan.view(*id));
         Ok(DelayedView { scan, run: run.map(Run::with_progress), params: query.params.clone() })
     }
 
@@ -169,6 +153,7 @@ impl Delayed {
         let (tickets, params) = self.take_tickets(&request, means)?;
         let change = request.to_change(by, &params);
         let run = Run {
+            started_ms: now_ms(),
             by: by.name().to_owned(),
             selected: tickets.len() as u64,
             effect: request.effect,
@@ -196,11 +181,13 @@ impl Delayed {
         Ok(run)
     }
 
-    pub(crate) fn stop_run(&self, queue: &str) -> Result<()> {
+    pub(crate) fn stop_run(&self, queue: &str, shown: &ShownState) -> Result<()> {
         let runs = self.runs.lock();
-        runs.get(queue)
-            .map(|run| run.progress.stop())
-            .ok_or_else(|| Failure::not_found("this queue has no run"))
+        let run = runs.get(queue).ok_or_else(|| Failure::not_found("this queue has no run"))?;
+        shown
+            .ensure(&run.started_ms, || format!("that run has ended, and {} has started another", run.by))?;
+        run.progress.stop();
+        Ok(())
     }
 
     /// Stops all scans and runs, and waits until they have returned their jobs.
@@ -220,8 +207,8 @@ impl Delayed {
         if too_old > id {
             return Err(Failure::invalid("`read_after` is in the future"));
         }
-        scans.retain(|id, scan| scan.params != query.params || *id > too_old || scan.matches.is_none());
-        if scans.values().any(|scan| scan.params == query.params) {
+        scans.retain(|id, scan| !scan.answers(query) || *id > too_old || scan.matches.is_none());
+        if scans.values().any(|scan| scan.answers(query)) {
             return Ok(());
         }
         if scans.len() == MAX_SCANS {
@@ -231,29 +218,20 @@ impl Delayed {
             );
         }
         let progress = jobs.progress().clone();
-        scans.insert(
-            id,
-            Scan {
-                params: query.params.clone(),
-                progress,
-                matches: None,
-                cancelled: Vec::new(),
-                advice: None,
-                missing: Vec::new(),
-            },
-        );
-        tokio::spawn(self.clone().scan(id, jobs, query.filter.clone(), query.kind));
+        scans
+            .insert(id, Scan { params: query.params.clone(), from: query.from, progress, ..Scan::default() });
+        tokio::spawn(self.clone().scan(id, jobs, query.clone()));
         Ok(())
     }
 
-    async fn scan(self: Arc<Self>, id: u64, jobs: DelayedJobs, filter: Filter, kind: Option<DelayKind>) {
+    async fn scan(self: Arc<Self>, id: u64, jobs: DelayedJobs, query: Query) {
         let _turn = self.turn.lock().await;
-        let mut matches = DelayedMatches::new(MAX_LISTED);
+        let mut matches = DelayedMatches::new(MAX_LISTED).after(query.from.map(|from| from.0));
         let mut cancelled = Vec::new();
         let scanning = jobs.scan(|mut job| {
             // A filter must never see hidden values.
             job.letter = self.hidden.apply(job.letter).letter;
-            if kind.is_none_or(|kind| kind == job.kind) && filter.matches(&job.letter) {
+            if query.matches(&job) {
                 if job.is_cancelled {
                     cancelled.push(job.ticket);
                     matches.scopes.extend(job.scope);
@@ -265,8 +243,10 @@ impl Delayed {
         let gaps = scanning.await;
         if let Some(scan) = self.scans.lock().get_mut(&id) {
             if matches.total() == 0 && cancelled.is_empty() {
-                scan.advice = filter.advice();
+                scan.advice = query.filter.advice();
             }
+            scan.finished_ms = Some(now_ms());
+            scan.is_partial = gaps.iter().any(|gap| gap.misses_jobs);
             scan.matches = Some(matches);
             scan.cancelled = cancelled;
             scan.missing = gaps.into_iter().map(|gap| gap.text).collect();
@@ -320,5 +300,36 @@ impl Delayed {
             }
         }
         if tickets.is_empty() { Err(outdated()) } else { Ok((tickets, params)) }
+    }
+}
+
+impl Scan {
+    fn answers(&self, query: &Query) -> bool {
+        self.params == query.params && self.from == query.from
+    }
+
+    /// Drops the jobs that have become due since the scan's start at `id`, and returns the view of the others.
+    fn view(&mut self, id: u64) -> ScanView {
+        self.became_due += self.matches.as_mut().map_or(0, |matches| matches.remove_due(id..=now_ms()));
+        let matches = self.matches.as_ref();
+        ScanView {
+            id,
+            matched: matches.map(DelayedMatches::total),
+            is_lower_bound: self.is_partial,
+            became_due: self.became_due,
+            skipped: matches.map_or(0, DelayedMatches::skipped),
+            next: matches.and_then(DelayedMatches::next_page).map(PageStart),
+            jobs: matches
+                .into_iter()
+                .flat_map(DelayedMatches::first)
+                .map(|(_, entry)| entry.clone())
+                .collect(),
+            cancelled: self.cancelled.len() as u64,
+            groups: matches.map(DelayedMatches::groups).unwrap_or_default(),
+            advice: self.advice.clone(),
+            missing: self.missing.clone(),
+            counts: matches.map(DelayedMatches::counts).unwrap_or_default(),
+            progress: self.progress.clone(),
+        }
     }
 }

@@ -37,6 +37,7 @@ pub(crate) enum Effect {
 
 #[derive(Clone, Serialize)]
 pub(crate) struct Run {
+    pub(crate) started_ms: u64,
     pub(crate) by: String,
     pub(crate) selected: u64,
     pub(crate) effect: Effect,

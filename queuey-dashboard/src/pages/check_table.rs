@@ -2,13 +2,14 @@
 
 use maud::{Markup, html};
 
-use super::widgets::{badge, notice, sentence, table};
+use super::widgets::{badge, heading, notice, sentence, table};
 use crate::{
+    cache::Dated,
     format::{capitalize, counted},
     health::{Check, Health},
 };
 
-pub(super) fn render(view: &Health) -> Markup {
+pub(super) fn render(view: &Dated<Health>) -> Markup {
     let is_about = |about| view.checks.iter().all(|check| check.state != "warning" || check.about == about);
     let subject = if is_about("outbox") {
         "outbox has"
@@ -26,7 +27,7 @@ pub(super) fn render(view: &Health) -> Markup {
         (problems, ..) => notice("bad", &format!("{} can lose or delay jobs.", counted(problems, "problem"))),
     };
     let rows = view.checks.iter().map(|check| (check.about.to_owned(), row(check)));
-    html! { h1 { "Health" } (verdict) (table(["Check", "Result", "Finding", "Remedy"], rows)) }
+    html! { (heading("Health", &[("Checks", Some(view.read_ms))], &[])) (verdict) (table(["Check", "Result", "Finding", "Remedy"], rows)) }
 }
 
 fn row(check: &Check) -> [Markup; 4] {

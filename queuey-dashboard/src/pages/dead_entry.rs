@@ -7,7 +7,7 @@ use super::widgets::{Action, attempt_errors, badge, dead_url, time};
 use crate::{
     access::Access,
     dead::summary::Entry,
-    format::{is_invisible, timestamp, truncate},
+    format::{abridge, is_invisible, timestamp, truncate},
     params::Params,
     payload::{PLACEHOLDER, indent},
 };
@@ -28,7 +28,7 @@ pub(super) fn render(entry: &Entry, params: &Params, access: Access) -> Markup {
             details {
                 summary {
                     strong { (job_type) @if !entry.edits.is_empty() { " " (badge("warn", "Edited")) } }
-                    span { (truncate(short_reason(&entry.cause, &entry.reason), MAX_PREVIEW_CHARS)) }
+                    span { (abridge(short_reason(&entry.cause, &entry.reason), MAX_PREVIEW_CHARS)) }
                     small { @if let Some(at) = entry.dead_ms { (time(at)) } }
                     code { (truncate(&entry.payload, MAX_PREVIEW_CHARS)) }
                 }

@@ -16,12 +16,15 @@ use crate::{
         scans::{Listing, NEWEST, PAGE_SIZE, PageRequest},
         summary::Group,
     },
-    format::{bounded_count, count, counted},
+    format::{abridge, bounded_count, count, counted},
     params::Params,
 };
 
 /// Time for which the result of the latest operation is shown.
 const RESULT_TTL_MS: u64 = 300_000;
+
+/// Maximum length of the error of a group.
+const MAX_GROUP_CHARS: usize = 400;
 
 /// Number of groups that are visible at first.
 const VISIBLE_GROUPS: usize = 10;
@@ -35,9 +38,14 @@ pub(super) fn render(
     let params = &request.params;
     let own = operations.iter().filter(|operation| operation.queue == params.get("queue")).enumerate();
     let shown = own.filter(|(index, operation)| {
-        operation.finished_ms.is_none_or(|at| *index == 0 && now_ms() < at + RESULT_TTL_MS)
+        operation.is_unfinished()
+            || operation.finished_ms.is_none_or(|at| *index == 0 && now_ms() < at + RESULT_TTL_MS)
     });
     let shown: Vec<_> = shown.map(|(_, operation)| operation).collect();
+    let filter = Vec::from_iter(conditions(&listing.fixed).into_iter().map(|(text, _)| text)).join("; ");
+    let has_taken_matches = |operation: &&Operation| {
+        operation.kind != Kind::Export && operation.done > 0 && operation.filter == filter
+    };
     let is_complete = listing.finished_ms.is_some() && listing.error.is_none();
     let can_act =
         is_complete && listing.matched > 0 && shown.iter().all(|operation| operation.finished_ms.is_some());
@@ -48,7 +56,7 @@ pub(super) fn render(
             "It may be replayed or deleted. The status of a replayed job stays `dead` until the job starts.",
         ),
         (0, 0) => empty("No dead letters", "Jobs of this queue appear here if they fail permanently."),
-        (0, _) if shown.iter().any(|operation| operation.done > 0) => {
+        (0, _) if shown.iter().any(has_taken_matches) => {
             empty("No matching dead letters are left", "Remove a condition above to see the others.")
         }
         (0, _) => empty(
@@ -73,6 +81,13 @@ pub(super) fn render(
         (matches)
     };
     frame(params, &suggestions(params, listing), &content)
+}
+
+/// Renders the operations of all queues that run, or that have ended before their last dead letter.
+pub(super) fn render_open(operations: &[Operation], access: Access) -> Markup {
+    let open =
+        operations.iter().filter(|operation| operation.finished_ms.is_none() || operation.is_unfinished());
+    html! { div #operations role="status" { @for open in open { (operation(open, access)) } } }
 }
 
 /// Renders the form with the reason why its values are invalid.
@@ -166,7 +181,11 @@ fn operation(operation: &Operation, access: Access) -> Markup {
     };
     let amount = format!("{} of {}", count(done), counted(limit, "dead letter"));
     let origin = html! {
-        small { "Started by " (operation.by) @if !operation.filter.is_empty() { " · " (operation.filter) } }
+        small {
+            "Started by " (operation.by) " on " (operation.queue)
+            @if let Some(at_ms) = operation.finished_ms { ", and ended " (time(at_ms)) }
+            @if !operation.filter.is_empty() { " · " (operation.filter) }
+        }
     };
     if operation.finished_ms.is_some() {
         let tone = if done == limit && operation.problems.is_empty() { "good" } else { "warn" };
@@ -210,7 +229,7 @@ fn groups(params: &Params, listing: &Listing) -> Markup {
         let reason =
             Some(short_reason(&group.cause, &group.reason)).filter(|reason| !reason.trim().is_empty());
         let cells = [
-            html! { a href=(url) { (reason.unwrap_or("No error recorded")) } },
+            html! { a href=(url) { (abridge(reason.unwrap_or("No error recorded"), MAX_GROUP_CHARS)) } },
             html! { (badge("", &group.cause)) small { (explain(&group.cause)) } },
             html! {
                 (bounded_count(group.count, group.is_lower_bound))

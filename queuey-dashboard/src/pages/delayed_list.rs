@@ -4,17 +4,18 @@ use maud::{Markup, Render, html};
 use queuey_core::backend::now_ms;
 use queuey_ops::{DelayKind, DelayedGroup};
 
-use super::queue_table::all_delayed;
+use super::queue_table::{all_delayed, no_queues, sources};
 use super::widgets::{
-    Action, attempt_errors, badge, delayed_url, empty, job_link, muted, notice, number, sentence, table,
-    time, unknown,
+    Action, attempt_errors, badge, delayed_url, empty, heading, job_link, muted, notice, number,
+    pause_warning, sentence, table, time, unknown,
 };
 use crate::{
     access::Access,
-    dead::selection::{SHARED_INPUTS, describe_condition},
+    cache::Dated,
+    dead::selection::{DUE_INPUTS, SHARED_INPUTS, describe_condition},
     delayed::{DelayedView, Effect, Entry, Run, ScanView},
     failure::Result,
-    format::{capitalize, count, counted},
+    format::{bounded_count, capitalize, count, counted},
     params::Params,
     queues::Overview,
 };
@@ -25,7 +26,7 @@ const SUMMARY_COLUMNS: [&str; 6] = ["Job type", "Kind", "Reason", ">Jobs", ">Fir
 /// Maximum number of rows in the summary.
 const MAX_GROUPS: usize = 20;
 
-pub(super) fn render_queues(view: &Overview) -> Markup {
+pub(super) fn render_queues(view: &Dated<Overview>) -> Markup {
     let rows = view.queues.iter().map(|queue| {
         let link = html! { a href=(delayed_url(&Params::of_queue(&queue.name))) { (queue.name) } };
         (
@@ -39,15 +40,21 @@ pub(super) fn render_queues(view: &Overview) -> Markup {
         )
     });
     html! {
-        h1 { "Delayed jobs" }
+        (heading("Delayed jobs", &sources(view), &view.missing))
         p .muted { "Choose a queue to see its retries, deferrals and scheduled jobs, and to run or remove them." }
-        (table(["Queue", ">Delayed", ">On the broker", ">In the outbox"], rows))
+        @if view.queues.is_empty() {
+            (no_queues(view))
+        } @else {
+            (table(["Queue", ">Delayed", ">On the broker", ">In the outbox"], rows))
+        }
     }
 }
 
+/// Renders the page of one queue. `pause` is the pause of that queue in words.
 pub(super) fn render(
     params: &Params,
     view: &Result<DelayedView>,
+    pause: Option<&str>,
     has_database: bool,
     access: Access,
 ) -> Markup {
@@ -60,7 +67,7 @@ pub(super) fn render(
                 @let run = view.run.as_ref().filter(|run| run.finished_ms.is_none() || run.params == view.params);
                 div #operations role="status" { @if let Some(run) = run { (operation(queue, run, access)) } }
                 @match &view.scan {
-                    Some(scan) => (matches(&view.params, scan, access)),
+                    Some(scan) => (matches(&view.params, scan, &pause_warning(pause), access)),
                     None => (empty(
                         "The jobs are not read yet",
                         "Reading takes all delayed jobs of the queue from the broker for a moment, so it happens only on request.",
@@ -87,7 +94,7 @@ fn form(params: &Params) -> Markup {
                     }
                 }
             }
-            @for (name, label, example) in SHARED_INPUTS {
+            @for (name, label, example) in SHARED_INPUTS.iter().chain(&DUE_INPUTS) {
                 label { (label) input name=(name) value=(params.get(name)) placeholder=(example); }
             }
             button { "Read the jobs" }
@@ -95,7 +102,7 @@ fn form(params: &Params) -> Markup {
     }
 }
 
-fn matches(filter: &Params, scan: &ScanView, access: Access) -> Markup {
+fn matches(filter: &Params, scan: &ScanView, warning: &str, access: Access) -> Markup {
     let Some(matched) = scan.matched else {
         return html! {
             div .card.toolbar data-busy {
@@ -104,33 +111,51 @@ fn matches(filter: &Params, scan: &ScanView, access: Access) -> Markup {
         };
     };
     let params = &Params::of_queue(filter.get("queue")).with("scan", &scan.id.to_string());
-    let rows = scan.jobs.iter().map(|job| (job.id.to_string(), row(params, job, access)));
+    let rows = scan.jobs.iter().map(|job| (job.id.to_string(), row(params, job, warning, access)));
     html! {
         div { @for text in &scan.missing { (notice("warn", text)) } }
         div .card.toolbar {
             div {
-                strong { (counted(matched, "delayed job")) }
+                strong { (bounded_count(matched, scan.is_lower_bound)) " delayed job" @if matched != 1 { "s" } }
                 @if !filter.get("like").is_empty() { small { (describe_condition("like", filter.get("like"))) } }
-                small { "Read " (time(scan.id)) }
+                small { "Read " (time(scan.id)) " · " a href=(page_url(filter, scan, "")) { "Read again" } }
+                @if scan.became_due > 0 { small { "The list leaves out " (counted(scan.became_due, "job")) " that became due since." } }
                 @if scan.cancelled > 0 { small { "The list leaves out " (counted(scan.cancelled, "cancelled job")) "." } }
                 @if let Some(advice) = &scan.advice { small { (sentence(advice)) "." } }
             }
             div .actions {
-                @for (kind, jobs) in &scan.counts { (change_all(params, filter, *kind, *jobs, access)) }
+                @for (kind, jobs) in &scan.counts { (change_all(&params.with("kind", kind.as_str()), filter, (*kind, *jobs), warning, access)) }
                 @if scan.cancelled > 0 && access == Access::Write {
                     @let jobs = counted(scan.cancelled, "cancelled job");
-                    (remove(&params.with("cancelled", "true"), &format!("Remove {jobs}"), &jobs, filter))
+                    (remove(&params.with("cancelled", "true"), &format!("Remove {jobs}"), &jobs, &conditions(filter)))
                 }
             }
         }
         section #delayed-summary { @if matched > 1 { (summary(filter, scan)) } }
         section #delayed-jobs {
             @if !scan.jobs.is_empty() { h2 { "Next jobs" } (table(COLUMNS, rows)) }
-            @if matched > scan.jobs.len() as u64 {
-                p .muted { "The list has only the jobs that were due first. Read again with a filter to see others." }
+            @if matched > scan.jobs.len() as u64 { (pages(filter, scan, matched)) }
+        }
+    }
+}
+
+fn pages(filter: &Params, scan: &ScanView, matched: u64) -> Markup {
+    html! {
+        div .actions {
+            @if scan.skipped > 0 { a .button href=(page_url(filter, scan, "")) { "First page" } }
+            @if !scan.jobs.is_empty() {
+                span .muted { "Jobs " (count(scan.skipped + 1)) " to " (count(scan.skipped + scan.jobs.len() as u64)) " of " (count(matched)) }
+            }
+            @if let Some(next) = scan.next {
+                a .button rel="next" href=(page_url(filter, scan, &next.to_string())) { "Read the next page" }
             }
         }
     }
+}
+
+/// Returns the address that reads the jobs again, and lists those after `from`.
+fn page_url(filter: &Params, scan: &ScanView, from: &str) -> String {
+    delayed_url(&filter.with("from", from).with("read_after", &scan.id.to_string()))
 }
 
 /// Renders the groups, each with a link that reads only its jobs.
@@ -157,31 +182,42 @@ fn summary(filter: &Params, scan: &ScanView) -> Markup {
     }
 }
 
-fn change_all(params: &Params, filter: &Params, kind: DelayKind, jobs: u64, access: Access) -> Markup {
+fn change_all(
+    params: &Params,
+    filter: &Params,
+    (kind, jobs): (DelayKind, u64),
+    warning: &str,
+    access: Access,
+) -> Markup {
     let jobs = format!("{} {}", count(jobs), kind.noun(jobs));
     if access != Access::Write {
         return badge("", &jobs);
     }
     let run = Action {
         route: "delayed/run",
-        params: &params.with("kind", kind.as_str()),
+        params,
         label: &format!("Run {jobs} now"),
         question: &format!("Run {jobs} of {} now?", params.get("queue")),
-        effect: effect(kind.as_str()),
+        effect: &format!("{}{}\n{warning}", conditions(filter), effect(kind.as_str())),
         fields: "speed",
     };
-    html! { (run) (remove(run.params, &format!("Remove {jobs}"), &jobs, filter)) }
+    html! { (run) (remove(run.params, &format!("Remove {jobs}"), &jobs, &conditions(filter))) }
 }
 
-fn remove(params: &Params, label: &str, jobs: &str, filter: &Params) -> Markup {
+/// Returns one line for each condition of a filter.
+fn conditions(filter: &Params) -> String {
     let conditions = filter.0.iter().filter(|(name, _)| !matches!(&**name, "queue" | "kind"));
-    let conditions: String = conditions.map(|(name, value)| describe_condition(name, value) + "\n").collect();
+    conditions.map(|(name, value)| describe_condition(name, value) + "\n").collect()
+}
+
+/// Renders a button. `lines` describe the jobs in its dialog.
+fn remove(params: &Params, label: &str, jobs: &str, lines: &str) -> Markup {
     Action {
         route: "delayed/rm",
         params,
         label,
         question: &format!("Remove {jobs} from {}?", params.get("queue")),
-        effect: &format!("{conditions}A removed job counts as cancelled, so its group fails, if it has one. This can't be undone."),
+        effect: &format!("{lines}A removed job counts as cancelled, so its group fails, if it has one. This can't be undone."),
         fields: "",
     }
     .render()
@@ -197,13 +233,14 @@ fn effect(kind: &str) -> &'static str {
     }
 }
 
-fn row(params: &Params, job: &Entry, access: Access) -> [Markup; 6] {
+fn row(params: &Params, job: &Entry, warning: &str, access: Access) -> [Markup; 6] {
+    let payload = format!("Payload: {}\n", job.preview);
     let run = Action {
         route: "delayed/run",
         params: &params.with("id", &job.id.to_string()),
         label: "Run now",
         question: &format!("Run {} {} now?", job.job_type, job.id),
-        effect: effect(job.kind),
+        effect: &format!("{payload}{}\n{warning}", effect(job.kind)),
         fields: "",
     };
     [
@@ -211,13 +248,13 @@ fn row(params: &Params, job: &Entry, access: Access) -> [Markup; 6] {
         html! { (badge("", &capitalize(job.kind))) @if job.attempt > 1 { small .id { "attempt " (job.attempt) } } },
         html! {
             @if job.reason.is_empty() { (muted("–")) } @else { (job.reason) }
-            details .more { summary { "Payload" } pre { (job.payload) } (attempt_errors(&job.errors)) }
+            details .more { summary { "Payload " code { (job.preview) } } pre { (job.payload) } (attempt_errors(&job.errors)) }
         },
         job.enqueued_ms.map_or_else(unknown, time),
         job.due_ms.map_or_else(unknown, time),
         html! {
             @if access == Access::Write {
-                div .actions { (run) (remove(run.params, "Remove", &format!("{} {}", job.job_type, job.id), &Params::default())) }
+                div .actions { (run) (remove(run.params, "Remove", &format!("{} {}", job.job_type, job.id), &payload)) }
             }
         },
     ]
@@ -238,7 +275,7 @@ fn operation(queue: &Params, run: &Run, access: Access) -> Markup {
     };
     let stop = Action {
         route: "delayed/stop",
-        params: queue,
+        params: &queue.showing(&run.started_ms),
         label: "Stop",
         question: "Stop after the current batch?",
         effect,

@@ -1,10 +1,13 @@
 //! The page of the newest groups, and the page of one group.
 
 use maud::{Markup, Render, html};
-use queuey_core::status::{GroupState, GroupStatus, JobState};
+use queuey_core::{
+    outbox::FollowUpStatus,
+    status::{GroupState, GroupStatus, JobState},
+};
 use queuey_ops::describe_group;
 
-use super::widgets::{badge, empty, jobs_url, muted, progress_bar, table, time};
+use super::widgets::{badge, empty, job_link, job_state, jobs_url, muted, progress_bar, table, time};
 use crate::{
     format::{capitalize, count},
     outbox::MAX_LISTED,
@@ -29,7 +32,7 @@ pub(super) fn render(groups: &[GroupStatus]) -> Markup {
     }
 }
 
-pub(super) fn render_one(group: &GroupStatus) -> Markup {
+pub(super) fn render_one(group: &GroupStatus, follow_ups: &[FollowUpStatus]) -> Markup {
     let counts = [
         (JobState::Waiting, group.waiting),
         (JobState::Running, group.running),
@@ -54,7 +57,30 @@ pub(super) fn render_one(group: &GroupStatus) -> Markup {
                 @for (state, number) in counts { dt { (capitalize(state.as_str())) } dd { (members(group, state, number)) } }
             }
         }
+        section #follow-ups {
+            @if !follow_ups.is_empty() {
+                h2 { "Follow-ups" }
+                (table(["Follow-up", "Job", "State"], follow_ups.iter().map(|job| (job.kind.to_owned(), follow_up(job)))))
+            }
+        }
     }
+}
+
+fn follow_up(job: &FollowUpStatus) -> [Markup; 3] {
+    let state = match job.state {
+        Some(state) => job_state(state),
+        None if job.is_open => html! {
+            (badge("warn", "Not finished")) small { "It has no status. Its page says whether it waits, runs or is dead." }
+        },
+        None if job.is_enqueued => badge("", "Finished"),
+        None => muted("Not enqueued"),
+    };
+    let name = job.job_type.as_deref().unwrap_or("Malformed");
+    [
+        html! { code { (job.kind) } },
+        html! { strong { (name) } @if job.is_enqueued { small { (job_link(job.id)) } } },
+        state,
+    ]
 }
 
 /// Renders a link to a group, with its state and its bar.
@@ -84,7 +110,10 @@ fn name(group: &GroupStatus) -> Markup {
 }
 
 fn state(group: &GroupStatus) -> Markup {
-    badge(tone(group), &capitalize(group.state.as_str()))
+    html! {
+        (badge(tone(group), &capitalize(group.state.as_str())))
+        @if group.has_open_follow_up { " " (badge("warn", "Follow-up not finished")) }
+    }
 }
 
 fn bar(group: &GroupStatus) -> Markup {
@@ -118,7 +147,7 @@ fn members_url(group: &GroupStatus, states: &[JobState]) -> String {
 
 fn tone(group: &GroupStatus) -> &'static str {
     match group.state {
-        GroupState::Succeeded => "good",
+        GroupState::Succeeded if !group.has_open_follow_up => "good",
         GroupState::Failed => "bad",
         GroupState::Cancelled => "warn",
         _ => "",

@@ -11,8 +11,8 @@ use uuid::Uuid;
 use super::{
     group_table, key_tables,
     widgets::{
-        Action, attempt_errors, badge, dead_url, delayed_url, error_list, jobs_url, notice, progress_bar,
-        sentence, time,
+        Action, attempt_errors, badge, dead_url, delayed_url, error_list, heading, job_state, job_url,
+        jobs_url, notice, pause_warning, progress_bar, sentence, time,
     },
 };
 use crate::{
@@ -25,13 +25,12 @@ use crate::{
 
 pub(super) fn render(view: &JobView, access: Access) -> Markup {
     if let (None, Some(group)) = (&view.status, &view.group) {
-        return group_table::render_one(group);
+        return group_table::render_one(group, &view.follow_ups);
     }
     let (job, status) = (&view.job, view.status.as_ref());
     let stored_errors = status.map_or(&[][..], |status| &status.errors);
     let shows_stored_errors = stored_errors.iter().any(|error| error.message != PLACEHOLDER);
     let content = html! {
-        div { @for text in &view.missing { (notice("warn", text)) } }
         div #job .card.details {
             div .toolbar { (headline(view, access)) }
             @if let Some(progress) = status.and_then(|status| status.progress) {
@@ -52,7 +51,8 @@ pub(super) fn render(view: &JobView, access: Access) -> Markup {
             section #member-of { h2 { "Group" } div .card.details { (group_table::render_link(group)) } }
         }
     };
-    frame(&job.id.to_string(), &content)
+    let sources = [("Workers", view.workers_read_ms), ("Dead letters", view.dead_read_ms)];
+    html! { (heading(title(&job.id.to_string()), &sources, &view.missing)) (content) }
 }
 
 /// Renders the reason why the searched text is no id.
@@ -63,18 +63,23 @@ pub(super) fn render_mistake(text: &str, message: &str, has_database: bool) -> M
         @if has_database { p { "Tracked jobs with this tag: " (tag_links(&[text.to_owned()])) } }
         p .muted { (hint) }
     };
-    frame(text, &content)
+    html! { h1 { (title(text)) } (content) }
 }
 
 /// Renders the button that cancels a job on the control log `log`.
 pub(super) fn cancel(id: Uuid, job_type: Option<&str>, log: &str) -> Markup {
+    let effect = match job_type {
+        Some(_) => {
+            "The job will not start again. A running handler is asked to stop, and stops only if it watches for that."
+        }
+        None => "No job with this id was found. If one waits on the broker, it will not start.",
+    };
     Action {
         route: "cancel",
         params: &Params::default().with("id", &id.to_string()).with("log", log),
         label: "Cancel job",
         question: &format!("Cancel {} {id}?", job_type.unwrap_or("job")),
-        effect: "The job will not start again. A running handler is asked to stop, and stops only if it watches \
-                 for that. This can't be undone.",
+        effect: &format!("{effect} This can't be undone."),
         fields: "",
     }
     .render()
@@ -113,14 +118,13 @@ pub(super) fn state(state: &str) -> Markup {
         "waiting" => ("warn", "waiting in a worker"),
         "on_broker" => ("warn", "on the broker"),
         "in_outbox" => ("warn", "in the outbox"),
-        "unknown" => ("", "not found"),
         _ => ("", state),
     };
     badge(tone, &capitalize(text))
 }
 
-fn frame(id: &str, content: &Markup) -> Markup {
-    html! { h1 { a href="jobs" { "Jobs" } " / " (id) } (content) }
+fn title(id: &str) -> Markup {
+    html! { a href="jobs" { "Jobs" } " / " (id) }
 }
 
 fn headline(view: &JobView, access: Access) -> Markup {
@@ -131,23 +135,36 @@ fn headline(view: &JobView, access: Access) -> Markup {
             strong data-busy { "No worker has the job. Reading the dead letters…" }
         } @else {
             div {
-                (stored.map_or_else(|| state(job.state), stored_state))
+                @if let Some(status) = stored {
+                    (stored_state(status))
+                } @else if job.place() == Place::Cancelled && job.queue.is_none() && view.status.is_none() {
+                    (badge("", "Unknown, with a cancelled id"))
+                } @else {
+                    (state(job.state))
+                }
                 p { (sentence(&format!("the job {}.", job.summary))) }
-                @if view.is_searching { small data-busy { "Reading the dead letters…" } }
+                @if waits(view) && view.queue_pause.is_some() { p { (pause_warning(view.queue_pause.as_deref())) } }
+                @if view.is_searching {
+                    small data-busy { "Reading the dead letters…" }
+                } @else if let Some(read_ms) = view.dead_read_ms {
+                    small { a href={ (job_url(job.id)) "&newer_than=" (read_ms) } { "Read the dead letters again" } }
+                }
             }
             div .actions { (actions(view, access)) }
         }
     }
 }
 
+/// Returns `true` if the job's next step is a start.
+fn waits(view: &JobView) -> bool {
+    match view.status.as_ref().filter(|_| view.is_superseded) {
+        Some(status) => !status.state.is_final() && status.state != JobState::Running,
+        None => matches!(view.job.place(), Place::Waiting | Place::OnBroker | Place::InOutbox),
+    }
+}
+
 pub(super) fn stored_state(status: &Status<String>) -> Markup {
-    let tone = match status.state {
-        JobState::Running | JobState::Succeeded => "good",
-        JobState::Dead => "bad",
-        JobState::Retrying | JobState::Interrupted | JobState::Overdue | JobState::Blocked => "warn",
-        _ => "",
-    };
-    badge(tone, &capitalize(status.state.as_str()))
+    job_state(status.state)
 }
 
 fn actions(view: &JobView, access: Access) -> Markup {
@@ -159,6 +176,7 @@ fn actions(view: &JobView, access: Access) -> Markup {
         access == Access::Write && job.is_cancellable() && job.cancelled_ms.is_none() && !has_ended;
     let due_ms = view.status.as_ref().map_or(job.due_ms, |status| status.due_at_ms);
     let queue = job.queue.as_ref().or(view.status.as_ref().map(|status| &status.queue));
+    let job_type = job.job_type.as_ref().or(view.status.as_ref().map(|status| &status.job_type));
     html! {
         @if let (Some(queue), true) = (queue, due_ms > Some(now_ms()) && job.place() != Place::Waiting) {
             a .button href=(delayed_url(&Params::of_queue(queue).with("id", &job.id.to_string()))) { "Find the delayed job" }
@@ -167,7 +185,7 @@ fn actions(view: &JobView, access: Access) -> Markup {
             a .button href=(dead_url(&Params::of_queue(queue).with("id", &job.id.to_string()))) { "Show the dead letter" }
         }
         @if let Some(status) = &view.status { (waive(status, access)) }
-        @if let Some(log) = job.log.as_ref().filter(|_| can_cancel) { (cancel(job.id, job.job_type.as_deref(), log)) }
+        @if let Some(log) = job.log.as_ref().filter(|_| can_cancel) { (cancel(job.id, job_type.map(String::as_str), log)) }
     }
 }
 

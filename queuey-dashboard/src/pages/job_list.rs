@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     access::Access,
+    cache::{Dated, Loaded},
     failure::Result,
     format::{capitalize, count},
     outbox::JobList,
@@ -34,14 +35,19 @@ const INPUTS: [(&str, &str, &str); 4] = [
 pub(super) fn render(
     params: &Params,
     list: &Result<JobList>,
-    counts: Option<&Option<StateCounts>>,
+    counts: &Loaded<Option<StateCounts>>,
     overview: Option<&Overview>,
     access: Access,
 ) -> Markup {
     html! {
         section #tracked {
             h2 { "Tracked jobs" }
-            p #states .chips { @if let Some(counts) = counts { (states(counts.as_ref())) } }
+            p #states .chips {
+                @match counts {
+                    Ok(counts) => (states(counts)),
+                    Err(failure) => small { "The number of jobs in each state is unknown: " (failure.message) "." },
+                }
+            }
             (form(params))
             @match list {
                 Ok(list) => (page(params, list, overview, access)),
@@ -53,14 +59,15 @@ pub(super) fn render(
 }
 
 /// Renders the number of all jobs in each state as a link, or the way to get these numbers.
-fn states(counts: Option<&StateCounts>) -> Markup {
-    let Some(counts) = counts else {
+fn states(view: &Dated<Option<StateCounts>>) -> Markup {
+    let Some(counts) = &**view else {
         return html! { small { code { "queuey outbox migrate --state-index" } " adds the number of jobs in each state." } };
     };
     html! {
         @for (state, jobs) in counts.iter().filter(|(_, jobs)| *jobs > 0) {
             a .chip href=(jobs_url(&Params::default().with("state", state.as_str()))) { (count(*jobs)) " " (state.as_str()) }
         }
+        @if counts.iter().any(|(_, jobs)| *jobs > 0) { small { "Counted " (time(view.read_ms)) } }
     }
 }
 

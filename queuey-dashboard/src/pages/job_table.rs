@@ -7,18 +7,18 @@ use queuey_ops::Sighting;
 use super::{
     charts,
     job_details::cancel,
-    widgets::{badge, empty, heading, job_link, table, unknown},
+    widgets::{badge, empty, heading, job_link, none_or_unknown, table, unknown},
 };
-use crate::{access::Access, format::duration, jobs::Activity};
+use crate::{access::Access, cache::Dated, format::duration, jobs::Activity};
 
 const COLUMNS: [&str; 6] = ["Job", "Queue", ">Attempt", ">Runs for", "Worker", ">"];
 
 /// Renders the page, with the list of `tracked` jobs at its top.
-pub(super) fn render(view: &Activity, tracked: &Markup, access: Access) -> Markup {
+pub(super) fn render(view: &Dated<Activity>, tracked: &Markup, access: Access) -> Markup {
     let rows =
         view.running.iter().map(|seen| (format!("{} {}", seen.worker, seen.job.id), row(seen, access)));
     html! {
-        (heading("Jobs", &view.missing))
+        (heading("Jobs", &[("Workers", Some(view.read_ms))], &view.missing))
         (tracked)
         @if !view.has_workers {
             (empty("No worker reports", "Workers list their jobs once one has `WorkerBuilder::control(true)`."))
@@ -31,7 +31,7 @@ pub(super) fn render(view: &Activity, tracked: &Markup, access: Access) -> Marku
             section #running {
                 h2 { "Running now" }
                 @if view.running.is_empty() {
-                    (empty("No job runs", "The search box finds a waiting, finished or dead job by its id."))
+                    (none_or_unknown("running jobs", "The search box finds a waiting, finished or dead job by its id.", &view.missing))
                 } @else {
                     (table(COLUMNS, rows))
                 }

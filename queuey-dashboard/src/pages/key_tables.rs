@@ -1,6 +1,7 @@
 //! The keys for which jobs wait: those of a concurrency, and the paused keys of a rate.
 
 use maud::{Markup, Render, html};
+use queuey_core::backend::now_ms;
 
 use super::widgets::{Action, badge, delayed_url, job_link, muted, number, table, time};
 use crate::{
@@ -19,7 +20,10 @@ const PAUSE_COLUMNS: [&str; 6] = ["Key", "Job type", "Reason", ">Paused", ">Resu
 const MAX_PAUSES: usize = 50;
 
 pub(super) fn limits(keys: &[Limit], access: Access) -> Markup {
-    table(LIMIT_COLUMNS, keys.iter().map(|key| (key.name.clone(), limit(key, access))))
+    html! {
+        (table(LIMIT_COLUMNS, keys.iter().map(|key| (key.name.clone(), limit(key, access)))))
+        small { "A cancelled job counts as held until it is among the next jobs of its key." }
+    }
 }
 
 /// Renders the key of one held job.
@@ -45,7 +49,7 @@ pub(super) fn pauses(keys: &[RatePause], access: Access) -> Markup {
 fn limit(key: &Limit, access: Access) -> [Markup; 8] {
     let change = Action {
         route: "outbox/limit",
-        params: &Params::default().with("name", &key.name),
+        params: &key.params,
         label: "Change limit",
         question: &format!("Change the limit of {} for {}?", key.group, name_of(&key.key)),
         effect: "The limit stays until you change it again. Running jobs continue.",
@@ -56,14 +60,22 @@ fn limit(key: &Limit, access: Access) -> [Markup; 8] {
         html! { (key.group) small { (key.set) } },
         number(Some(key.held)),
         key.waited_ms.map_or_else(|| muted("–"), |ms| duration(ms).render()),
-        number(Some(key.running)),
+        html! {
+            (number(Some(key.running)))
+            @if key.interrupted > 0 { small .failed { "+ " (count(key.interrupted)) " interrupted" } }
+        },
         html! {
             @for job in &key.blockers {
                 small {
                     (job_link(job.id))
-                    @if let Some(at_ms) = job.started_at_ms { ", started " (time(at_ms)) } @else { ", on its way" }
+                    @match job.started_at_ms {
+                        _ if job.is_interrupted => ", interrupted",
+                        Some(at_ms) => { ", started " (time(at_ms)) },
+                        None => ", on its way",
+                    }
                 }
             }
+            @if key.more_blockers > 0 { small { "and " (count(key.more_blockers)) " more" } }
         },
         match key.limit {
             0 => badge("warn", "paused"),
@@ -76,7 +88,7 @@ fn limit(key: &Limit, access: Access) -> [Markup; 8] {
 fn pause(key: &RatePause, access: Access) -> [Markup; 6] {
     let resume = Action {
         route: "rate-keys/resume",
-        params: &Params::of_queue(&key.queue).with("name", &key.name),
+        params: &Params::of_queue(&key.queue).with("name", &key.name).showing(&key.shown_state()),
         label: "Resume",
         question: &format!("Resume {} for {}?", key.job_type, name_of(&key.key)),
         effect: "New jobs of the key start again. Its deferred jobs keep their due times, unless you run them on the page Delayed.",
@@ -88,7 +100,14 @@ fn pause(key: &RatePause, access: Access) -> [Markup; 6] {
         html! { a href=(delayed_url(&deferred)) { (key.job_type) } small { (key.queue) } },
         key.reason.render(),
         html! { (time(key.since_ms)) @if let Some(wait_ms) = key.wait_ms { small { "jobs have waited " (duration(wait_ms)) } } },
-        html! { @if key.pause.is_breaker { "After a success" small { "next try " (time(key.until_ms)) } } @else { (time(key.until_ms)) } },
+        html! {
+            @if key.pause.is_breaker {
+                "After a success"
+                small { @if key.until_ms > now_ms() { "next try " (time(key.until_ms)) } @else { "the next job tries" } }
+            } @else {
+                (time(key.until_ms))
+            }
+        },
         html! { @if access == Access::Write { (resume) } },
     ]
 }

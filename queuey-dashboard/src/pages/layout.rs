@@ -7,6 +7,7 @@ use axum::{
     response::{self, IntoResponse, Response},
 };
 use maud::{DOCTYPE, Markup, html};
+use queuey_core::Concurrency;
 
 use super::{
     navigation::{self, PAGES},
@@ -95,7 +96,7 @@ fn dialog(broker: &str) -> Markup {
                 }
                 fieldset name="speed" { label { "Speed" (select("rate", speeds)) } }
                 fieldset name="places" {
-                    label { "Jobs at once (0 pauses the key; empty restores the limit of the job type)" input name="limit" type="number" min="0"; }
+                    label { "Jobs at once (0 pauses the key; empty restores the limit of the job type)" input name="limit" type="number" min="0" max=(Concurrency::MAX); }
                 }
                 fieldset name="edit" {
                     label { "Payload (JSON)" textarea name="new_payload" rows="12" spellcheck="false" required {} }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::{Extension, Router, http::Uri, response::Response, routing::get};
 use maud::{Markup, html};
+use queuey_core::backend::now_ms;
 
 mod widgets;
 mod navigation;
@@ -27,6 +28,7 @@ mod dead_listing;
 
 use crate::{
     access::Access,
+    dead::scans::MAX_AGE_MS,
     failure::Result,
     params::Params,
     state::{App, Shared},
@@ -65,7 +67,12 @@ async fn one_queue(app: &App, name: &str, access: Access) -> Result<Markup> {
         Err(failure) => Err(&*failure.message),
     };
     let backlog = backlog.as_ref().map(|minutes| &minutes[..]).map_err(|failure| &*failure.message);
-    Ok(queue_table::render_one(queue, &charts::of_queue(runs, backlog, queue.figures.ready), access))
+    Ok(queue_table::render_one(
+        &overview,
+        queue,
+        &charts::of_queue(runs, backlog, queue.figures.ready),
+        access,
+    ))
 }
 
 async fn jobs(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {
@@ -94,7 +101,8 @@ async fn all_jobs(app: &App, params: &Params, access: Access) -> Result<Markup> 
     let is_filtered = !params.0.is_empty();
     let listing = outbox.jobs(if is_filtered { params.clone() } else { params.with("limit", "10") });
     let (list, overview, counts) = tokio::join!(listing, app.overview(), outbox.counts());
-    let tracked = job_list::render(params, &list, counts.as_deref().ok(), overview.as_deref().ok(), access);
+    let tracked =
+        job_list::render(params, &list, &counts, overview.as_deref().ok().map(|view| &**view), access);
     let missing = match is_filtered {
         true => None,
         false => match app.activity().await {
@@ -103,7 +111,7 @@ async fn all_jobs(app: &App, params: &Params, access: Access) -> Result<Markup> 
             Err(failure) => Some(format!("The running jobs are missing: {}", failure.message)),
         },
     };
-    Ok(html! { (widgets::heading("Jobs", missing.as_slice())) (tracked) })
+    Ok(html! { (widgets::heading("Jobs", &[], missing.as_slice())) (tracked) })
 }
 
 async fn groups(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {
@@ -111,7 +119,11 @@ async fn groups(app: App, Extension(access): Extension<Access>, uri: Uri) -> Res
     let content = async {
         match params.get("id") {
             "" => app.outbox()?.groups().await.map(|view| group_table::render(&view.groups)),
-            _ => app.outbox()?.group(params.clone()).await.map(|group| group_table::render_one(&group)),
+            _ => app
+                .outbox()?
+                .group(params.clone())
+                .await
+                .map(|view| group_table::render_one(&view.group, &view.follow_ups)),
         }
     };
     respond(&app, "groups", access, content.await)
@@ -121,12 +133,17 @@ async fn delayed(app: App, Extension(access): Extension<Access>, uri: Uri) -> Re
     let params = Params::of_query(&uri);
     let content = match params.get("queue") {
         "" => app.overview().await.map(|view| delayed_list::render_queues(&view)),
-        _ => Ok(delayed_list::render(
-            &params,
-            &app.delayed_view(params.clone()).await,
-            app.outbox().is_ok(),
-            access,
-        )),
+        queue => {
+            // An open page passes its own limit, and so keeps its scan.
+            let mut recent = params.clone();
+            if params.get("newer_than").is_empty() {
+                recent = params.with("newer_than", &now_ms().saturating_sub(MAX_AGE_MS).to_string());
+            }
+            let view = app.delayed_view(recent.clone()).await;
+            let pause = app.glance().overview.and_then(|overview| overview.describe_pause(queue));
+            let page = delayed_list::render(&params, &view, pause.as_deref(), app.outbox().is_ok(), access);
+            Ok(html! { (page) div data-newer-than=(recent.get("newer_than")) hidden {} })
+        }
     };
     respond(&app, "delayed", access, content)
 }
@@ -134,11 +151,12 @@ async fn delayed(app: App, Extension(access): Extension<Access>, uri: Uri) -> Re
 async fn dead_letters(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {
     let content = async {
         let request = app.page_request(&uri).await?;
-        if request.params.get("queue").is_empty() {
-            return Ok(queue_table::render_dead(&*app.overview().await?));
-        }
         // The operations are read first, so that a finished operation never appears beside older counts.
         let operations = app.dead.list();
+        if request.params.get("queue").is_empty() {
+            let open = dead_listing::render_open(&operations, access);
+            return Ok(queue_table::render_dead(&*app.overview().await?, &open));
+        }
         match app.dead_letters(&request).await {
             Ok(listing) => Ok(dead_listing::render(&request, &listing, &operations, access)),
             Err(failure) if failure.status.is_client_error() => {
@@ -151,16 +169,16 @@ async fn dead_letters(app: App, Extension(access): Extension<Access>, uri: Uri) 
 }
 
 async fn workers(app: App, Extension(access): Extension<Access>) -> Response {
-    respond(
-        &app,
-        "workers",
-        access,
-        app.overview().await.map(|view| worker_table::render(&view.workers, access)),
-    )
+    respond(&app, "workers", access, app.overview().await.map(|view| worker_table::render(&view, access)))
 }
 
 async fn schedules(app: App, Extension(access): Extension<Access>) -> Response {
-    respond(&app, "schedules", access, app.schedules().await.map(|view| schedule_table::render(&view)))
+    respond(
+        &app,
+        "schedules",
+        access,
+        app.schedules().await.map(|view| schedule_table::render(&view, access)),
+    )
 }
 
 async fn outbox(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {

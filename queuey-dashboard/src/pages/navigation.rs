@@ -48,7 +48,7 @@ pub(super) fn render(current: &str, has_database: bool, views: &Glance) -> Marku
 }
 
 fn mark(path: &str, views: &Glance) -> Option<Mark> {
-    let overview = views.overview.as_deref();
+    let overview = views.overview.as_deref().map(|view| &**view);
     let sum = |figure: fn(&Queue) -> Option<u64>| {
         overview?.queues.iter().filter_map(figure).reduce(u64::saturating_add)
     };
@@ -74,6 +74,7 @@ fn mark_workers(view: &Overview) -> Option<Mark> {
     let all = &view.workers.workers;
     let troubled = all.iter().filter(|worker| worker.problems.iter().any(|it| it.needs_attention)).count();
     Mark::unless_zero("bad", troubled as u64, "worker", " with a problem")
+        .or_else(|| Mark::unless_zero("warn", view.workers.vanished.len() as u64, "vanished worker", ""))
         .or_else(|| Mark::unless_zero("", all.len() as u64, "worker", ""))
 }
 

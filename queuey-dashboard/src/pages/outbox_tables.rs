@@ -4,10 +4,11 @@ use maud::{Markup, Render, html};
 
 use super::{
     key_tables,
-    widgets::{Action, badge, empty, muted, notice, number, table, unknown},
+    widgets::{Action, badge, empty, heading, muted, notice, number, table, unknown},
 };
 use crate::{
     access::Access,
+    cache::Dated,
     format::{count, duration},
     outbox::{Counts, Key, MAX_LISTED, OutboxView, Row},
     params::Params,
@@ -19,7 +20,7 @@ const ROW_COLUMNS: [&str; 5] = ["Row", "Queue", "Job", "Error", ">"];
 const KEY_COLUMNS: [&str; 5] = ["Key", "Job", "Held", ">Expires in", ">"];
 
 /// Renders the page. `search` is the text of the key that the view has selected, or is empty.
-pub(super) fn render(view: &OutboxView, search: &str, access: Access) -> Markup {
+pub(super) fn render(view: &Dated<OutboxView>, search: &str, access: Access) -> Markup {
     let queues = match &view.queues[..] {
         [] => empty("No rows", "The relays have published every job."),
         all => table(
@@ -34,7 +35,7 @@ pub(super) fn render(view: &OutboxView, search: &str, access: Access) -> Markup 
         all => table(KEY_COLUMNS, all.iter().map(|key| (key.name.clone(), held_key(key, access)))),
     };
     html! {
-        h1 { "Outbox" }
+        (heading("Outbox", &[("Counts", Some(view.read_ms))], &[]))
         div #counts { (queues) }
         div #set-aside {
             @if !view.set_aside.is_empty() {
@@ -43,18 +44,21 @@ pub(super) fn render(view: &OutboxView, search: &str, access: Access) -> Markup 
                 (table(ROW_COLUMNS, rows))
             }
         }
+        h2 { "Keys" }
+        form .actions.search action="outbox" {
+            input name="key" aria-label="Key" placeholder="Unique key, or key of a concurrency" value=(search);
+            button { "Find" }
+        }
         div #limits {
             @if !view.limits.is_empty() {
                 h2 { "Concurrency" }
-                (limit_notice(view.limits.len(), "`queuey outbox limits` lists more keys."))
+                (limit_notice(view.limits.len(), "Search for a key to find others."))
                 (key_tables::limits(&view.limits, access))
+            } @else if !search.is_empty() {
+                p .muted { "No key of a concurrency with this text has jobs or its own limit." }
             }
         }
         h2 { "Unique keys" }
-        form .actions.search action="outbox" {
-            input name="key" aria-label="Key" placeholder="Key" value=(search);
-            button { "Find" }
-        }
         div #keys { (limit_notice(view.keys.len(), "Search for a key to find others.")) (keys) }
     }
 }

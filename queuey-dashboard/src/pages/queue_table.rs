@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     access::Access,
+    cache::Dated,
     format::{capitalize, count, counted, duration},
     params::Params,
     queues::{Overview, Queue},
@@ -34,30 +35,30 @@ const COLUMNS: [&str; 10] = [
 /// The meaning of the broker's rate of acknowledgements.
 const TAKEN: &str = "Jobs that workers have taken from the queue. Those that retry or wait return to it.";
 
-pub(super) fn render(view: &Overview, access: Access) -> Markup {
-    let advice = "Start a worker. Without the management API, name the queues: `queuey dashboard QUEUE…` or `Dashboard::queues`.";
+pub(super) fn render(view: &Dated<Overview>, access: Access) -> Markup {
     html! {
-        (heading("Queues", &view.missing))
+        (heading("Queues", &sources(view), &view.missing))
         @if view.queues.is_empty() {
-            (empty("No queues found", advice))
+            (no_queues(view))
         } @else {
-            (totals(&view.queues))
+            (totals(&view.queues, view.missing_queues.is_empty()))
             (table(COLUMNS, view.queues.iter().map(|queue| (queue.name.clone(), row(queue, access)))))
             (key_tables::pauses(&view.paused_keys, access))
         }
     }
 }
 
-pub(super) fn render_one(queue: &Queue, chart: &Markup, access: Access) -> Markup {
+pub(super) fn render_one(view: &Dated<Overview>, queue: &Queue, chart: &Markup, access: Access) -> Markup {
     html! {
-        (heading(&queue.name, queue.types_missing.as_slice()))
+        (heading(&queue.name, &sources(view), &[queue.types_missing.as_slice(), &view.missing].concat()))
         (chart)
         (table(COLUMNS, [(queue.name.clone(), row(queue, access))]))
         (type_table::render(queue))
     }
 }
 
-pub(super) fn render_dead(view: &Overview) -> Markup {
+/// Renders the queues with their dead letters, below the running and unfinished `operations`.
+pub(super) fn render_dead(view: &Dated<Overview>, operations: &Markup) -> Markup {
     let mut queues: Vec<_> = view.queues.iter().collect();
     queues.sort_by_key(|queue| std::cmp::Reverse(queue.dead));
     let rows = queues.into_iter().map(|queue| {
@@ -65,16 +66,33 @@ pub(super) fn render_dead(view: &Overview) -> Markup {
         (queue.name.clone(), [link, dead_count(queue)])
     });
     html! {
-        h1 { "Dead letters" }
+        (heading("Dead letters", &[("Broker", Some(view.read_ms))], &view.missing_queues))
+        (operations)
         p .muted { "A dead letter is a job that failed permanently. Choose a queue to see why, and to replay its jobs." }
-        (table(["Queue", ">Dead letters"], rows))
+        @if view.queues.is_empty() { (no_queues(view)) } @else { (table(["Queue", ">Dead letters"], rows)) }
     }
 }
 
-fn totals(queues: &[Queue]) -> Markup {
+/// Returns the sources of the overview with their times.
+pub(super) fn sources(view: &Dated<Overview>) -> [(&'static str, Option<u64>); 2] {
+    [("Broker", Some(view.read_ms)), ("Database", view.outbox_read_ms)]
+}
+
+pub(super) fn no_queues(view: &Overview) -> Markup {
+    match view.is_complete {
+        true => empty("No queues", "A queue appears here once a worker or a producer has started."),
+        false => empty(
+            "No queues known",
+            "Without the management API, name the queues: `queuey dashboard QUEUE…` or `Dashboard::queues`.",
+        ),
+    }
+}
+
+/// Renders the sums, as lower bounds unless the view `has_all` queues and their figures.
+fn totals(queues: &[Queue], has_all: bool) -> Markup {
     let total = |label: &str, hint: &str, figure: fn(&Queue) -> Option<u64>, in_outbox: u64| {
         let mut parts = Vec::from_iter(queues.iter().filter_map(figure));
-        let has_gap = parts.len() < queues.len();
+        let has_gap = !has_all || parts.len() < queues.len();
         parts.extend((in_outbox > 0).then_some(in_outbox));
         let sum = parts.into_iter().reduce(u64::saturating_add);
         html! { (label) strong { @if has_gap && sum.is_some() { "≥ " } (number(sum)) } small { (hint) } }
@@ -257,10 +275,18 @@ fn graph(figures: &Figures) -> Markup {
 }
 
 fn pause_or_resume(queue: &Queue) -> Markup {
-    let (route, label, effect) = match queue.paused {
-        Some(_) => ("resume", "Resume", "All workers start jobs of this queue again."),
-        None => ("pause", "Pause", "Running jobs finish. All other jobs wait in the queue."),
+    let (route, label, effect) = match &queue.paused {
+        Some(pause) => {
+            let pause = pause.told(now_ms());
+            (
+                "resume",
+                "Resume",
+                format!("The queue is {pause}.\nAll workers start jobs of this queue again."),
+            )
+        }
+        None => ("pause", "Pause", "Running jobs finish. All other jobs wait in the queue.".to_owned()),
     };
+    let params = &Params::of_queue(&queue.name).showing(&queue.paused);
     let question = &format!("{label} {}?", queue.name);
-    Action { route, params: &Params::of_queue(&queue.name), label, question, effect, fields: route }.render()
+    Action { route, params, label, question, effect: &effect, fields: route }.render()
 }

@@ -1,30 +1,36 @@
 //! The page of all schedules.
 
-use maud::{Markup, html};
+use maud::{Markup, Render, html};
 use queuey_ops::survey::MAX_MISSED;
 
 use super::{
     job_details::state,
-    widgets::{badge, empty, heading, job_url, muted, table, time},
+    widgets::{Action, badge, heading, job_url, muted, none_or_unknown, pause_warning, table, time},
 };
 use crate::{
+    access::Access,
+    cache::Dated,
     format::{capitalize, count, timestamp},
+    params::Params,
     schedules::{Schedule, Schedules},
 };
 
-const COLUMNS: [&str; 7] =
-    ["Schedule", "Runs", "Last enqueued", "Outcome", "Next run", ">Missed", "Enqueued by"];
+const COLUMNS: [&str; 8] =
+    ["Schedule", "Runs", "Last scheduled run", "Outcome", "Next run", ">Missed", "Enqueued by", ">"];
 
-pub(super) fn render(view: &Schedules) -> Markup {
+pub(super) fn render(view: &Dated<Schedules>, access: Access) -> Markup {
     let content = if view.schedules.is_empty() {
-        empty("No schedules", "A job with `cron` or `every` appears here once its worker has started.")
+        let hint = "A job with `cron` or `every` appears here once its worker has started.";
+        none_or_unknown("schedules", hint, &view.missing)
     } else {
-        table(COLUMNS, view.schedules.iter().map(|schedule| (schedule.name.clone(), row(schedule))))
+        let keyed =
+            |schedule: &Schedule| (format!("{} {}", schedule.queue, schedule.name), row(schedule, access));
+        table(COLUMNS, view.schedules.iter().map(keyed))
     };
-    html! { (heading("Schedules", &view.missing)) (content) }
+    html! { (heading("Schedules", &[("Broker", Some(view.read_ms))], &view.missing)) (content) }
 }
 
-fn row(schedule: &Schedule) -> [Markup; 7] {
+fn row(schedule: &Schedule, access: Access) -> [Markup; 8] {
     let run = |at: Option<u64>| {
         at.map_or_else(|| muted("None"), |at| html! { (time(at)) small { (timestamp(at)) } })
     };
@@ -35,11 +41,16 @@ fn row(schedule: &Schedule) -> [Markup; 7] {
         MAX_MISSED => badge(tone, &format!("≥ {}", count(MAX_MISSED))),
         missed => badge(tone, &count(missed)),
     };
-    let outcome = schedule.last_state.map_or_else(|| html! { "Not recorded" }, state);
+    let outcome = schedule.last_state.map_or_else(|| html! { "Unknown" }, state);
     [
         html! { strong { (schedule.name) } small { (schedule.queue) } },
         html! { (capitalize(&schedule.words)) small { code { (schedule.rule) } } },
-        run(schedule.last_ms),
+        html! {
+            (run(schedule.last_ms))
+            @if let Some(manual) = &schedule.manual_run {
+                small { a href=(job_url(manual.id)) { "Run by " (manual.by) " " (time(manual.at_ms)) } }
+            }
+        },
         schedule.last_id.map_or_else(
             || muted("–"),
             |id| html! { a href=(job_url(id)) title="Show the job" { (outcome) } },
@@ -50,5 +61,19 @@ fn row(schedule: &Schedule) -> [Markup; 7] {
         },
         missed,
         schedule.leader.as_deref().map_or_else(|| badge(tone, "No worker"), muted),
+        html! { @if access == Access::Write && schedule.has_log && schedule.leader.is_some() { (run_now(schedule)) } },
     ]
+}
+
+fn run_now(schedule: &Schedule) -> Markup {
+    let last = schedule.manual_run.as_ref().map(|run| run.id);
+    Action {
+        route: "schedules/run",
+        params: &Params::of_queue(&schedule.queue).with("name", &schedule.name).showing(&last),
+        label: "Run now",
+        question: &format!("Run {} of {} now?", schedule.name, schedule.queue),
+        effect: &format!("The next scheduled run stays.\n{}", pause_warning(schedule.pause.as_deref())),
+        fields: "",
+    }
+    .render()
 }

@@ -1,7 +1,11 @@
 //! The elements that several pages use.
 
 use maud::{Markup, Render, html};
-use queuey_core::{AttemptError, backend::now_ms, status::Fraction};
+use queuey_core::{
+    AttemptError,
+    backend::now_ms,
+    status::{Fraction, JobState},
+};
 use queuey_ops::describe_time;
 use uuid::Uuid;
 
@@ -13,6 +17,7 @@ use crate::{
 /// A button that posts to a JSON route after a confirmation.
 pub(super) struct Action<'a> {
     pub(super) route: &'static str,
+    /// A parameter with the name of one of the dialog's `fields` is that field's first value.
     pub(super) params: &'a Params,
     pub(super) label: &'a str,
     pub(super) question: &'a str,
@@ -56,9 +61,18 @@ pub(super) fn table<const N: usize>(
     }
 }
 
-/// Renders a title, and the sentences about missing figures.
-pub(super) fn heading(title: &str, missing: &[String]) -> Markup {
-    html! { h1 { (title) } div { @for text in missing { (notice("warn", text)) } } }
+/// Renders a title, the age of each source that was read, and the sentences about missing figures.
+pub(super) fn heading(title: impl Render, sources: &[(&str, Option<u64>)], missing: &[String]) -> Markup {
+    html! {
+        h1 { (title) }
+        small .ages {
+            @for (source, read_ms) in sources.iter().filter_map(|(source, read_ms)| Some((source, (*read_ms)?))) {
+                // A page that can't reload shows the absolute time.
+                span { (source) " read " (time(read_ms)) span .absolute { "at " (timestamp(read_ms)) } }
+            }
+        }
+        div { @for text in missing { (notice("warn", text)) } }
+    }
 }
 
 pub(super) fn notice(tone: &str, text: &str) -> Markup {
@@ -67,6 +81,22 @@ pub(super) fn notice(tone: &str, text: &str) -> Markup {
 
 pub(super) fn empty(title: &str, hint: &str) -> Markup {
     html! { div .card.empty { strong { (title) } p { (sentence(hint)) } } }
+}
+
+/// Renders an empty list of `things`, which says "none" only if nothing is `missing`.
+pub(super) fn none_or_unknown(things: &str, hint: &str, missing: &[String]) -> Markup {
+    match missing {
+        [] => empty(&format!("No {things}"), hint),
+        _ => empty(
+            &format!("No {things} known"),
+            &format!("Some may be missing, as the notice above says. {hint}"),
+        ),
+    }
+}
+
+/// Returns the line of a dialog or a page which says that a queue is paused. It is empty without a pause.
+pub(super) fn pause_warning(pause: Option<&str>) -> String {
+    pause.map(|pause| format!("No job starts yet, because the queue is {pause}.")).unwrap_or_default()
 }
 
 /// Capitalizes a message, and renders its parts in backticks as code.
@@ -80,6 +110,16 @@ pub(super) fn sentence(text: &str) -> Markup {
 
 pub(super) fn badge(tone: &str, text: &str) -> Markup {
     html! { span .badge.(tone) { (text) } }
+}
+
+pub(super) fn job_state(state: JobState) -> Markup {
+    let tone = match state {
+        JobState::Running | JobState::Succeeded => "good",
+        JobState::Dead => "bad",
+        JobState::Retrying | JobState::Interrupted | JobState::Overdue | JobState::Blocked => "warn",
+        _ => "",
+    };
+    badge(tone, &capitalize(state.as_str()))
 }
 
 pub(super) fn muted(text: &str) -> Markup {

@@ -3,25 +3,47 @@
 use maud::{Markup, Render, html};
 use queuey_core::control::WorkerReport;
 
-use super::widgets::{Action, badge, empty, heading, muted, table, time, unknown};
+use super::widgets::{Action, badge, heading, muted, none_or_unknown, number, table, time, unknown};
 use crate::{
     access::Access,
+    cache::Dated,
     format::{count, duration},
     params::Params,
-    workers::{Worker, Workers},
+    queues::Overview,
+    workers::{SeenWorker, Worker},
 };
 
 const COLUMNS: [&str; 7] = ["Worker", "Queues", "Slots in use", ">Longest run", "Version", "Started", ">"];
+const VANISHED_COLUMNS: [&str; 4] = ["Worker", "Queues", ">Running then", ">Last answer"];
 
-pub(super) fn render(view: &Workers, access: Access) -> Markup {
+pub(super) fn render(overview: &Dated<Overview>, access: Access) -> Markup {
+    let (view, missing) = (&overview.workers, overview.missing_workers());
     html! {
-        (heading("Workers", &view.missing))
-        @if view.workers.is_empty() {
-            (empty("No worker answers", "Running workers appear here once one has `WorkerBuilder::control(true)`."))
-        } @else {
-            (table(COLUMNS, view.workers.iter().map(|worker| (worker.report.id.clone(), row(worker, access)))))
+        (heading("Workers", &[("Workers", Some(overview.read_ms))], &missing))
+        div #answering {
+            @if view.workers.is_empty() {
+                (none_or_unknown("workers", "Running workers appear here once one has `WorkerBuilder::control(true)`.", &missing))
+            } @else {
+                (table(COLUMNS, view.workers.iter().map(|worker| (worker.report.id.clone(), row(worker, access)))))
+            }
+        }
+        section #vanished {
+            @if !view.vanished.is_empty() {
+                h2 { "Vanished workers" }
+                p .muted { "These workers no longer answer, and have noted no stop. They were killed, or are frozen or cut off." }
+                (table(VANISHED_COLUMNS, view.vanished.iter().map(|worker| (worker.id.clone(), vanished(worker)))))
+            }
         }
     }
+}
+
+fn vanished(worker: &SeenWorker) -> [Markup; 4] {
+    [
+        html! { strong { (worker.id) } " " (badge("bad", "Vanished")) small { (worker.host) ", process " (worker.pid) } },
+        html! { @for queue in &worker.queues { div { (queue) } } },
+        number(Some(worker.running)),
+        time(worker.answered_ms),
+    ]
 }
 
 fn row(Worker { report: worker, problems, .. }: &Worker, access: Access) -> [Markup; 7] {

@@ -14,7 +14,7 @@ pub(crate) use copy::with_delivery_mode;
 pub use handle::DelayedJobs;
 pub(crate) use job::needs_database;
 pub use job::{DelayedJob, Ticket};
-pub use matches::{DelayedGroup, DelayedMatches};
+pub use matches::{DelayedGroup, DelayedMatches, DueOrder};
 pub use places::Gap;
 pub(crate) use places::Places;
 pub use release::ReleaseReport;

@@ -353,8 +353,8 @@ impl Whereabouts {
             }
             None if is_complete => (
                 Place::Unknown,
-                "is in no worker, and is no dead letter. If it is unfinished, it can only be on the broker, where \
-                 `queuey delayed show` finds it while it is delayed. It may also have finished a while ago, or the id is wrong"
+                "is in no worker, and is no dead letter. If it is unfinished, it can only be on the broker, whose ready jobs no \
+                 search reads; `queuey delayed show` finds it while it is delayed. It may also have finished a while ago, or the id is wrong"
                     .to_owned(),
             ),
             None => (Place::Unknown, "was not found. It is on the broker, has finished, or is in a place that the search missed".to_owned()),

@@ -95,7 +95,7 @@ pub fn describe_database_error(error: &dyn Display) -> String {
         true => "; check that this is the application's database, or run `queuey outbox migrate`",
         false => "",
     };
-    format!("cannot use the outbox: {error}{advice}")
+    format!("cannot use the database: {error}{advice}")
 }
 
 fn lacks_table(error: &str) -> bool {

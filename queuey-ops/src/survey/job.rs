@@ -64,12 +64,14 @@ impl FoundJob {
         let mut unread = None;
         match places.status().await {
             Ok(stored) => found.stored = stored,
-            Err(why) => unread = Some(format!("the stored status was not read: {why}")),
+            Err(why) => {
+                unread = Some(format!("the stored status was not read, nor the rest of the database: {why}"));
+            }
         }
         if found.stored.as_group().is_some() {
             return Ok(found);
         }
-        if let Err(failure) = found.search_places(id, places).await {
+        if let Err(failure) = found.search_places(id, places, unread.is_none()).await {
             if found.stored.job.is_none() {
                 return Err(failure);
             }
@@ -80,7 +82,13 @@ impl FoundJob {
         Ok(found)
     }
 
-    async fn search_places<P: JobPlaces>(&mut self, id: Uuid, places: &mut P) -> Result<(), P::Failure> {
+    /// Reads all places but the status. Each read of a database that has just failed would wait for its own time limit.
+    async fn search_places<P: JobPlaces>(
+        &mut self,
+        id: Uuid,
+        places: &mut P,
+        database_answers: bool,
+    ) -> Result<(), P::Failure> {
         let mut replies = places.ask_workers().await?;
         let is_open = !self.stored.has_succeeded();
         let is_in_worker =
@@ -90,7 +98,10 @@ impl FoundJob {
         if is_open && !is_in_worker {
             dead = places.dead_letter(&mut replies).await?;
         }
-        if is_open && replies.whereabouts(id, dead.as_ref(), now_ms()).place() == Place::Unknown {
+        if database_answers
+            && is_open
+            && replies.whereabouts(id, dead.as_ref(), now_ms()).place() == Place::Unknown
+        {
             match places.outbox_row(&self.stored).await {
                 Ok(row) => self.row = row,
                 Err(why) => replies.gaps.push(format!("the outbox was not searched: {why}")),
@@ -101,7 +112,7 @@ impl FoundJob {
             None => replies.whereabouts(id, dead.as_ref(), now_ms()),
         };
         self.gaps = replies.gaps;
-        if self.is_unknown() {
+        if database_answers && self.is_unknown() {
             match places.mark().await {
                 Ok(Some(mark)) => self.whereabouts = Whereabouts::finished(id, mark),
                 Ok(None) => {}

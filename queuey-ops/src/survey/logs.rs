@@ -8,7 +8,9 @@ use std::{
 use futures_util::{StreamExt, future::join_all, stream::SelectAll};
 use queuey_core::{
     __private::FormerNames,
+    Error,
     backend::format_error_chain,
+    cancel::CancelledJobs,
     control::{Answers, ControlState, JobQuery, RunNote, WorkerReport, control_names},
 };
 use queuey_syntax::auxiliary::Auxiliary;
@@ -44,6 +46,8 @@ pub struct Logs {
     pub read: BTreeMap<String, ControlState>,
     /// The jobs that may be killing their workers, for each log that was read.
     pub crash_suspects: BTreeMap<String, Vec<RunNote>>,
+    /// The ids of the latest workers that have noted their stop.
+    pub stopped: BTreeSet<String>,
     /// The other logs, each with the reason.
     pub unread: BTreeMap<String, String>,
     /// The log that a queue has kept from before a rename, by the queue.
@@ -104,8 +108,18 @@ impl Sources<'_> {
 
     async fn jobs_on(&self, log: &str, query: &JobQuery) -> queuey_core::Result<JobSearch> {
         let mut fleet = self.take_fleet(log).await?;
-        let search = fleet.jobs(query).await?;
+        let mut search = fleet.jobs(query).await?;
         self.session.keep_fleet(log, fleet);
+        // Otherwise the workers have named the cancelled ids.
+        if search.workers.is_empty() && !query.ids.is_empty() {
+            let cancelled = match CancelledJobs::read(&*self.backend.cancel_streams(), log).await {
+                Err(Error::NoQueue(_)) => CancelledJobs::default(),
+                cancelled => cancelled?,
+            };
+            search
+                .cancelled
+                .extend(query.ids.iter().filter_map(|id| Some((*id, cancelled.cancelled_at(*id)?))));
+        }
         Ok(search)
     }
 }
@@ -162,10 +176,11 @@ impl<'a> Inquiry<'a> {
     }
 
     /// Returns the replies so far.
-    pub(super) fn logs(&self) -> Logs {
+    pub(super) fn logs(&mut self) -> Logs {
         let mut logs =
             Logs { unread: self.unread.clone(), recorded: self.recorded.clone(), ..Logs::default() };
-        for (log, question) in &self.questions {
+        for (log, question) in &mut self.questions {
+            logs.stopped.extend(question.fleet.stopped_workers().map(str::to_owned));
             let mut reports = question.reports.clone();
             reports.sort_by_cached_key(|worker| (worker.host.clone(), worker.pid, worker.id.clone()));
             logs.of_workers.extend(reports.iter().map(|worker| (worker.id.clone(), log.clone())));

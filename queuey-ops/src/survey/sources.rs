@@ -47,6 +47,8 @@ pub struct Session {
     /// Idle subscriptions by the name of their log. They are kept, because each join reads the whole log.
     fleets: Mutex<BTreeMap<String, Vec<Fleet>>>,
     missing: Mutex<HashMap<String, Instant>>,
+    /// The work queues of the latest list of the management API, which stand in for a list that fails.
+    listed: Mutex<BTreeSet<String>>,
 }
 
 impl Session {
@@ -57,6 +59,7 @@ impl Session {
             is_polling: false,
             fleets: Mutex::default(),
             missing: Mutex::default(),
+            listed: Mutex::default(),
         }
     }
 
@@ -137,13 +140,16 @@ impl Sources<'_> {
         }
     }
 
-    /// Returns the names of the known queues, and of the listed queues that have a dead-letter queue.
+    /// Returns the names of the known queues, and of the queues with a dead-letter queue in this or the latest list.
     pub(super) fn work_queues(&self, listed: Option<&[QueueSeen]>) -> BTreeSet<String> {
-        let suffix = self.backend.dead_letter_queue("");
-        let listed = listed.unwrap_or_default();
-        let others = listed.iter().filter(|queue| queue.intake_owner(listed).is_none());
-        let owners = others.filter_map(|queue| queue.name.strip_suffix(&suffix));
-        owners.chain(self.known.iter().map(|queue| &*queue.name)).map(str::to_owned).collect()
+        let mut latest = self.session.listed.lock();
+        if let Some(listed) = listed {
+            let suffix = self.backend.dead_letter_queue("");
+            let others = listed.iter().filter(|queue| queue.intake_owner(listed).is_none());
+            *latest =
+                others.filter_map(|queue| queue.name.strip_suffix(&suffix)).map(str::to_owned).collect();
+        }
+        latest.iter().chain(self.known.iter().map(|queue| &queue.name)).cloned().collect()
     }
 
     /// Returns the shards of all counts that `queue` has had, without the management API.

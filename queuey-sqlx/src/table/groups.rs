@@ -98,6 +98,15 @@ impl FollowUp {
         }
     }
 
+    /// Returns the name of the method that adds the job to a group.
+    pub(crate) fn method(self) -> &'static str {
+        match self {
+            Self::Success => "then",
+            Self::Failure => "on_failure",
+            Self::End => "finally",
+        }
+    }
+
     /// Returns the follow-up of `group` that has this id, if there is one.
     pub(crate) fn of(group: Uuid, job_id: Uuid) -> Option<Self> {
         let column = follow_up_column(group, job_id)?;
@@ -159,6 +168,7 @@ impl Record for GroupRow {
         status.created_at_ms = stored.created_at;
         status.deadline_ms = stored.deadline_at;
         let follow_ups = FollowUp::ALL.map(|follow_up| FollowUpState::decode(stored.fired, follow_up));
+        status.has_open_follow_up = follow_ups.contains(&FollowUpState::Enqueued);
         Ok(GroupRow {
             status,
             follow_ups,

@@ -147,6 +147,38 @@ impl Browser {
         self.retry(|| self.post(&(self.find(selector, text)? + "/click"), &json!({})));
     }
 
+    /// Confirms the dashboard's open dialog, and waits until it closes.
+    #[track_caller]
+    pub fn confirm(&self) {
+        self.click("#confirm", "");
+        self.sees("body:not(:has(dialog[open]))", "");
+    }
+
+    /// Confirms the open dialog, and reloads the page without waiting for the response.
+    #[track_caller]
+    pub fn confirm_and_reload(&self) {
+        self.evaluate(
+            "document.body.id = 'left', document.querySelector('#confirm').click(), location.reload()",
+        );
+        self.sees("body:not(#left)", "");
+    }
+
+    /// Opens the same dialog here and for a colleague who has logged in. Confirms only this one, with a reload.
+    #[track_caller]
+    pub fn confirm_before(&self, colleague: &Browser, selector: &str, label: &str) {
+        self.click(selector, label);
+        colleague.open(self.evaluate("location.href").as_str().expect("an address is text"));
+        colleague.click(selector, label);
+        self.confirm_and_reload();
+    }
+
+    /// Confirms the open dialog, and waits for a refusal that contains `text`.
+    #[track_caller]
+    pub fn confirm_in_vain(&self, text: &str) {
+        self.click("#confirm", "");
+        self.sees("#refusal", text);
+    }
+
     /// Replaces the text of an input by typing.
     #[track_caller]
     pub fn fill(&self, selector: &str, text: &str) {

@@ -2,7 +2,10 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use queuey_core::outbox::{Blocker, LimitedKey, OutboxSurvey};
+use queuey_core::{
+    outbox::{Blocker, LimitedKey, OutboxSurvey},
+    status::JobState,
+};
 use uuid::Uuid;
 
 use crate::{
@@ -37,16 +40,25 @@ pub(crate) async fn fullest_keys(
     describe_keys(tx, &ids, &held).await
 }
 
-/// Returns the keys with this group and this text.
+/// Returns the keys with this text, in one group or in all.
 pub(crate) async fn keys_named(
     tx: &mut Transaction<'_>,
     scope: Option<&str>,
-    group: &str,
+    group: Option<&str>,
     text: &str,
 ) -> Result<Vec<LimitedKey>> {
     let ids = limits::named(tx, group, text).await?;
-    let mut keys = describe_keys(tx, &ids, &BTreeMap::new()).await?;
-    keys.retain(|key| key.group == group && key.key == text && scope.is_none_or(|scope| key.scope == scope));
+    let mut held = BTreeMap::new();
+    for &id in &ids {
+        held.insert(id, held::count_of_key(tx, id).await?);
+    }
+    let mut keys = describe_keys(tx, &ids, &held).await?;
+    keys.retain(|key| {
+        key.key == text
+            && group.is_none_or(|group| key.group == group)
+            && scope.is_none_or(|scope| key.scope == scope)
+    });
+    add_waits(tx, &mut keys).await?;
     Ok(keys)
 }
 
@@ -60,7 +72,8 @@ pub(crate) async fn key_of_job(tx: &mut Transaction<'_>, id: Uuid) -> Result<Opt
     Ok(keys.pop())
 }
 
-/// Adds how long the held jobs of each key have waited, and for which jobs.
+/// Adds how long the held jobs of each key have waited, and for which jobs. The statuses tell which of those still run, because
+/// a place outlasts its lease until a sweep visits the key.
 pub(crate) async fn add_waits(tx: &mut Transaction<'_>, keys: &mut [LimitedKey]) -> Result<()> {
     let mut keys = BTreeMap::from_iter(keys.iter_mut().filter_map(|key| Some((KeyId::parse(&key.id)?, key))));
     let mut lines = BTreeMap::new();
@@ -70,7 +83,7 @@ pub(crate) async fn add_waits(tx: &mut Transaction<'_>, keys: &mut [LimitedKey])
         let used = (0..row.lines.len()).filter(|position| row.lines[*position].is_some());
         lines.extend(used.map(|position| (LineAddress { key, position }, 1)));
         let taken = row.places.into_keys().filter(|(_, stage)| *stage != Stage::Late);
-        places.extend(taken.take(MAX_BLOCKERS).map(|(id, stage)| (key, id, stage)));
+        places.extend(taken.map(|(id, stage)| (key, id, stage)));
     }
     for head in held::heads(tx, &lines).await? {
         keys.entry(head.line.key)
@@ -78,12 +91,23 @@ pub(crate) async fn add_waits(tx: &mut Transaction<'_>, keys: &mut [LimitedKey])
     }
     let runs = places.iter().filter(|(.., stage)| *stage != Stage::Reserved).map(|(_, id, _)| *id);
     let runs = jobs::read_well_formed(tx, &Vec::from_iter(runs)).await?;
-    let starts = BTreeMap::from_iter(runs.iter().filter_map(|row| Some((row.id, unsigned(row.started_at?)))));
-    for (key, id, _) in places {
+    let runs = BTreeMap::from_iter(runs.iter().map(|row| (row.id, row)));
+    for (key, id, stage) in places {
+        let Some(key) = keys.get_mut(&key) else { continue };
+        let run = runs.get(&id).filter(|_| stage != Stage::Reserved);
         let mut blocker = Blocker::default();
         blocker.id = id;
-        blocker.started_at_ms = starts.get(&id).copied();
-        keys.entry(key).and_modify(|key| key.blockers.push(blocker));
+        blocker.started_at_ms = run.and_then(|row| row.started_at).map(unsigned);
+        blocker.is_interrupted = run.is_some_and(|row| row.visible_state(i64::MAX) == JobState::Interrupted);
+        if blocker.is_interrupted {
+            key.running = key.running.saturating_sub(1);
+            key.interrupted += 1;
+        }
+        if key.blockers.len() < MAX_BLOCKERS {
+            key.blockers.push(blocker);
+        } else {
+            key.more_blockers += 1;
+        }
     }
     Ok(())
 }

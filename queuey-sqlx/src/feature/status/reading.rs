@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey_core::{
-    outbox::StateCounts,
+    outbox::{FollowUpStatus, StateCounts},
     status::{GroupStatus, JobFilter, JobPage, JobState, PageToken, Status},
     store::sql_millis as millis,
 };
@@ -15,6 +15,7 @@ use crate::{
     feature::status::identity::{Identity, is_in_scope, precedence},
     table::{
         groups,
+        groups::{FollowUp, FollowUpState},
         jobs::{
             search::Search,
             view::{JobView, read_views},
@@ -79,6 +80,15 @@ impl StatusReader {
     pub(crate) async fn group(&self, id: Uuid) -> Result<Option<GroupStatus>> {
         let group = transact!(&self.pool, Mode::Read, |tx| groups::read(tx, id).await).await?;
         Ok(group.map(|group| group.status))
+    }
+
+    /// Returns the follow-ups that a group has, each with the state of its job if that is tracked.
+    pub(crate) async fn follow_ups(&self, id: Uuid) -> Result<Vec<FollowUpStatus>> {
+        let mut all = transact!(&self.pool, Mode::Read, |tx| read_follow_ups(tx, id).await).await?;
+        for follow_up in all.iter_mut().filter(|follow_up| follow_up.is_enqueued) {
+            follow_up.state = self.of_any_type(follow_up.id, false).await?.map(|status| status.state);
+        }
+        Ok(all)
     }
 
     /// Returns a page of the jobs of a scope, or of all scopes with `None`. An `owner` restricts it to one queue set.
@@ -192,4 +202,20 @@ fn is_exact_match(filter: &JobFilter, job: &JobView) -> bool {
     allows(&filter.job_types, &job.row.job_type)
         && allows(&filter.queues, &job.row.queue)
         && filter.tag.as_ref().is_none_or(|tag| job.tags.contains(tag))
+}
+
+async fn read_follow_ups(tx: &mut Transaction<'_>, id: Uuid) -> Result<Vec<FollowUpStatus>> {
+    let mut all = Vec::new();
+    let Some(group) = groups::read(tx, id).await? else { return Ok(all) };
+    for (follow_up, state) in FollowUp::ALL.into_iter().zip(group.follow_ups) {
+        let Some((_, job)) = groups::read_follow_up(tx, id, follow_up).await? else { continue };
+        let mut status = FollowUpStatus::default();
+        status.kind = follow_up.method();
+        status.id = follow_up.job_id(id);
+        status.job_type = job.map(|job| job.job_type);
+        status.is_enqueued = matches!(state, FollowUpState::Enqueued | FollowUpState::Finished);
+        status.is_open = state == FollowUpState::Enqueued;
+        all.push(status);
+    }
+    Ok(all)
 }

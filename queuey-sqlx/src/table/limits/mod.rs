@@ -135,9 +135,12 @@ pub(crate) async fn with_own_limit(
     .await
 }
 
-/// Returns the keys with this group and this text. MySQL may ignore their case and trailing spaces.
-pub(crate) async fn named(tx: &mut Transaction<'_>, group: &str, key: &str) -> Result<Vec<KeyId>> {
-    find(tx, "name = ? and key_text = ?", &values![group, key]).await
+/// Returns the keys with this text, in one group or in all. MySQL may ignore their case and trailing spaces.
+pub(crate) async fn named(tx: &mut Transaction<'_>, group: Option<&str>, key: &str) -> Result<Vec<KeyId>> {
+    match group {
+        Some(group) => find(tx, "name = ? and key_text = ?", &values![group, key]).await,
+        None => find(tx, "key_text = ?", &values![key]).await,
+    }
 }
 
 async fn find(tx: &mut Transaction<'_>, condition: &str, values: &[Value<'_>]) -> Result<Vec<KeyId>> {

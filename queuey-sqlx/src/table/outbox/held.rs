@@ -220,6 +220,12 @@ pub(crate) async fn count_by_key(
     Ok(counts.into_iter().map(|(due_at, count)| (KeyId::of_due_time(due_at), count)).collect())
 }
 
+/// Counts the held rows of one key.
+pub(crate) async fn count_of_key(tx: &mut Transaction<'_>, key: KeyId) -> Result<u64> {
+    let sql = format!("select count(*) from queuey_outbox where due_at >= {key} and due_at < {key} + {SPAN}");
+    tx.query_one(&sql, &[]).await
+}
+
 fn head_query(dialect: Dialect, start: impl Display, count: impl Display) -> String {
     format!(
         "select id, due_at, scope, case when octet_length(envelope) <= {MAX_READ_BYTES} then envelope \

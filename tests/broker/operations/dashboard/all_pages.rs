@@ -78,7 +78,7 @@ fn pause_by_keyboard_and_resume(browser: &Browser) {
 fn read_schedules_and_health(browser: &Browser) {
     browser.click("nav a", "Schedules");
     browser.sees("td", "At 02:30, on Monday to Friday (UTC)");
-    browser.sees("[data-label='Last enqueued']", "ago");
+    browser.sees("[data-label='Last scheduled run']", "ago");
     browser.sees("[data-label=Outcome]", "Succeeded");
     picture(browser, "schedules", (1280, 380), "light");
     browser.click("nav a", "Health");

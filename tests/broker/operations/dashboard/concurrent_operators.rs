@@ -19,7 +19,7 @@ async fn a_slow_replay_makes_way_for_other_readers_and_replays_each_job_once() {
 
         assert_eq!(listing(root, &format!("queue={queue}&cause=fatal"))["matched"], 6);
         let page = get(&format!("{root}dead?queue={queue}&cause=fatal"));
-        assert!(page.contains("Started by the dashboard · Cause: exhausted"), "{page}");
+        assert!(page.contains(&format!("Started by the dashboard on {queue} · Cause: exhausted")), "{page}");
         // The command waits for only a few seconds, which a busy machine exceeds. The replay outlasts all tries.
         eventually("the replay makes way for another process", async || {
             let listed = Command::new(env!("CARGO_BIN_EXE_command-line"))

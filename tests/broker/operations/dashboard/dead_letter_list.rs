@@ -17,6 +17,10 @@ async fn ticks_stay_on_their_rows_and_limit_a_replay_and_a_deletion() {
     browser.press("\t\t\t\t ");
     browser.sees("#ticked:has(:indeterminate) button:enabled", "Replay 2 ticked");
 
+    browser.click("a[rel=next]", "");
+    browser.click("a[rel=prev]", "");
+    browser.sees("#ticked button:enabled", "Replay 2 ticked");
+
     // A colleague deletes the first row, which moves the others up. The rows vanish if the next scan is slow.
     browser.evaluate("document.querySelector('#jobs').remove()");
     assert_eq!(
@@ -110,6 +114,70 @@ async fn an_edit_warns_of_a_stale_order_key_and_the_job_keeps_its_former_payload
     browser.click(".entry summary", r#"key Some("acme")"#);
     browser.sees(".entry .badge", "Edited");
     browser.sees(".entry pre", r#"{"customer":"acem"}"#);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_shows_its_ending_and_an_unfinished_replay_outlasts_later_operations() {
+    let browser = Browser::start();
+    let backend = Arc::new(MemoryBackend::new());
+    queuey::Backend::declare(&*backend, &[queuey_tests::simple_queue("mails")]).await.unwrap();
+    let messages = (0..36).map(|order| {
+        let cause = if order < 2 { "card was already charged" } else { "connection timed out" };
+        let reason = format!("order {order}: {}{cause}", "the payment has failed: ".repeat(30));
+        let job = Envelope::raw("task", "mails", to_raw_value(&json!({ "customer": order % 12 })).unwrap());
+        Message::new(job.to_bytes()).with_death(Death::new("mails", "fatal", reason))
+    });
+    backend.put("mails.dead", &Vec::from_iter(messages)).await;
+    let root = serve(queuey::dashboard(backend.clone()).layer(Extension(Access::Write))).await;
+    browser.open(&format!("{root}dead?queue=mails"));
+    browser.sees("#groups tr:last-child", "already charged");
+    browser.emulate(360, 800, "light");
+    let top = browser.evaluate("document.querySelector('[data-route=replay]').getBoundingClientRect().top");
+    assert!(top.as_f64() < Some(800.0), "the buttons of a phone begin at {top}");
+    browser.emulate(1280, 800, "light");
+
+    browser.click("#groups a", "timed out");
+    browser.click("button", "Replay 34");
+    browser.evaluate("document.querySelector('[name=rate]').value = '1/s'");
+    browser.click("#confirm", "");
+    browser.sees("#operations progress:not([value='0'])", "");
+    browser.click("button", "Stop");
+    browser.confirm_and_reload();
+    browser.sees("#operations", "Stopped with");
+    for _ in 0..40 {
+        get(&format!("{root}api/export?queue=mails&limit=1"));
+    }
+    finished_operations(&root).await;
+    for path in ["dead", "dead?queue=mails&reason=mistyped"] {
+        browser.open(&format!("{root}{path}"));
+        browser.sees("#operations", " of 34 dead letters");
+    }
+    browser.sees(".empty", "No dead letter matches the filter");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scan_of_delayed_jobs_drops_those_that_have_become_due() {
+    queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "later")]
+    struct Later;
+    let backend = Arc::new(MemoryBackend::new());
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    producer.enqueue_after(&Later, std::time::Duration::from_secs(3_600)).await.unwrap();
+    let root = serve(queuey::dashboard(backend).layer(Extension(Access::Write))).await;
+    let scan = |query: &str| {
+        get_json(&format!("{root}api/delayed?queue={}{query}", Set::Work.name()))["scan"].take()
+    };
+    // A busy machine may start a scan too late for one job.
+    eventually("a listed job has become due", async || {
+        producer.enqueue_after(&Later, std::time::Duration::from_millis(500)).await.unwrap();
+        scan(&format!("&read_after={}", scan("")["id"].as_u64().unwrap_or(0)));
+        eventually("one job is left", async || scan("")["matched"] == 1).await;
+        scan("")["became_due"] == 1
+    })
+    .await;
+    assert_eq!(scan("")["jobs"].as_array().unwrap().len(), 1);
+    assert_eq!(scan(&format!("&newer_than={}", u64::MAX)), Value::Null);
 }
 
 mod alone {

@@ -35,8 +35,7 @@ const HOSTILE: &str = r#"'"></textarea></pre><img src=x onerror=alert(1)><script
 #[track_caller]
 fn confirm(browser: &Browser, selector: &str, label: &str) {
     browser.click(selector, label);
-    browser.click("#confirm", label);
-    browser.sees("body:not(:has(dialog[open]))", "");
+    browser.confirm();
 }
 
 fn get(url: &str) -> String {

@@ -3,6 +3,7 @@
 mod bad_days;
 mod key_contention;
 mod operators;
+mod blind_pages;
 mod failover;
 mod migration;
 mod schemas;

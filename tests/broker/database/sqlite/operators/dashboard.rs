@@ -35,21 +35,22 @@ async fn an_operator_puts_back_deletes_and_releases_in_the_browser() {
     browser.sees("#keys td", "<img src=x");
     assert_eq!(browser.evaluate("document.querySelectorAll('main img').length"), 0);
 
-    let confirm = |selector, label| {
-        browser.click(selector, label);
-        browser.click("#confirm", label);
-        browser.sees("body:not(:has(dialog[open]))", "");
-    };
-    confirm("[data-key='1'] button", "Put back");
-    confirm("[data-key='2'] button", "Delete");
+    let colleague = Browser::start();
+    colleague.open(&url);
+    browser.confirm_before(&colleague, "[data-key='1'] button", "Put back");
+    browser.sees("#set-aside tr[data-key='2']:first-child", "");
+    colleague.confirm_in_vain("not set aside");
+    browser.confirm_before(&colleague, "[data-key='2'] button", "Delete");
     browser.sees("#set-aside tr[data-key='3']:only-child", "");
+    colleague.confirm_in_vain("is missing");
     assert_eq!(store.sql("select id || (due_at is null) from queuey_outbox order by id").await, ["10", "31"]);
     assert_eq!(post(&format!("{url}api/outbox/delete"), "row=1"), 404, "the row is no longer set aside");
 
     browser.fill("[name=key]", "kept\n");
     browser.sees("#keys tbody tr:only-child", "kept");
-    confirm("#keys button", "Release");
+    browser.confirm_before(&colleague, "#keys button", "Release");
     browser.sees("#keys", "No job holds this key");
+    colleague.confirm_in_vain("no longer holds the key");
     assert_eq!(store.sql("select scope from queuey_once where key_mode is not null").await, ["shop"]);
     browser.assert_no_errors();
     Admin::new(&broker).delete_all(Work.name(), &[]).await;

@@ -99,9 +99,12 @@ impl Desk {
     }
 
     pub(super) async fn worker(&self) -> Running {
+        Running::start(self.builder()).await
+    }
+
+    pub(super) fn builder(&self) -> WorkerBuilder<Desks> {
         let ledger = || self.ledger.clone();
-        let worker = self
-            .store
+        self.store
             .worker()
             .control(true)
             .handler(FnHandler::<Call, _>::with(ledger(), |ledger, job, ctx| handle(ledger, job.does, ctx)))
@@ -109,8 +112,7 @@ impl Desk {
             .handler(FnHandler::<Hook, _>::with(ledger(), |ledger, job, ctx| handle(ledger, job.does, ctx)))
             .handler(FnHandler::<Import, _>::with(ledger(), |ledger, job, ctx| handle(ledger, job.does, ctx)))
             .handler(FnHandler::<Round, _>::new(async |_, _| Ok(())))
-            .handler(FnHandler::<Digest, _>::new(async |_, _| Ok(())));
-        Running::start(worker).await
+            .handler(FnHandler::<Digest, _>::new(async |_, _| Ok(())))
     }
 
     /// Enqueues a tracked job, and waits until it has this state.

@@ -95,9 +95,11 @@ async fn a_paused_key_is_listed_and_resumed_also_across_restarts() {
     let browser = Browser::start();
     browser.open(&url);
     browser.sees("#paused-keys td", "acme.example");
-    browser.click("#paused-keys button", "Resume");
-    browser.click("#confirm", "Resume");
+    let colleague = Browser::start();
+    colleague.open(&url);
+    browser.confirm_before(&colleague, "#paused-keys button", "Resume");
     eventually("no key is paused", async || listed(0).await).await;
+    colleague.confirm_in_vain("no longer paused");
     desk.add(&hook(Does::Succeed), JobState::Succeeded).await;
     worker.stop().await;
 }

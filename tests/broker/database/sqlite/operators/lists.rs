@@ -94,17 +94,19 @@ async fn an_operator_finds_a_customers_retries_and_repairs_a_failed_group_in_the
         browser.sees("#tracked:has(option[value=retrying][selected]) tr:only-child", &retrying.to_string());
         browser.sees("#tracked td[data-label='Latest error']", "<img src=x");
         browser.sees("#tracked td[data-label=Due]", "in ");
-        browser.click("#tracked button", "Cancel job");
-        browser.click("#confirm", "Cancel job");
+        let colleague = Browser::start();
+        colleague.open(&url);
+        browser.confirm_before(&colleague, "#tracked button", "Cancel job");
         browser.sees("#tracked .empty", "No jobs");
+        colleague.confirm();
 
         browser.click("nav a", "Groups");
         browser.click("#newest a", "<img src=x");
         browser.click("#group a", "Show the dead members");
         browser.sees("#tracked tbody tr:only-child", "max attempts (2) exhausted");
-        browser.click("#tracked button", "Waive");
-        browser.click("#confirm", "Waive");
+        browser.confirm_before(&colleague, "#tracked button", "Waive");
         browser.sees("#tracked .empty", "No jobs");
+        colleague.confirm_in_vain("can't be waived");
         gate.add_permits(1);
         browser.click("#tracked a", "Show the group");
         browser.sees("#group", "has succeeded");

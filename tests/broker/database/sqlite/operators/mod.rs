@@ -13,4 +13,5 @@ mod each_version;
 mod incidents;
 mod outages;
 mod red_states;
+mod second_operator;
 pub(crate) mod selections;

@@ -46,8 +46,8 @@ jobs! {
 
 /// The page, the selector and the text of a red element, and two parts of the doctor's finding.
 const RED_STATES: [(&str, &str, &str, [&str; 2]); 10] = [
-    ("schedules", "[data-key=sweeps] .bad", "Stopped", ["`sweeps` of `shop.deserted`", "no worker fires"]),
-    ("schedules", "[data-key=removed] .bad", "Stopped", ["`removed` of `shop.reports`", "lacks it"]),
+    ("schedules", "[data-key$=sweeps] .bad", "Stopped", ["`sweeps` of `shop.deserted`", "no worker fires"]),
+    ("schedules", "[data-key$=removed] .bad", "Stopped", ["`removed` of `shop.reports`", "lacks it"]),
     ("queues", ".bad", "Stands still", ["`shop.blocked` stands still", "layer"]),
     ("queues", ".bad", "Paused on 0 of 1", ["`shop.deaf` is paused on only 0 of 1", "control(false)"]),
     ("queues", ".failed", "1 silent", ["`shop.deaf`", "workers"]),

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use queuey_core::{
     outbox::{
-        Blocker, FinishedJob, HeldKey, KeyFilter, KeyMode, LimitedKey, OutboxSurvey, OutboxTables, QueueRows,
+        FinishedJob, FollowUpStatus, HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows,
         RowFilter, RowState, StateCounts, StoredRow, TablesReply,
     },
     status::{GroupStatus, JobFilter, PageToken, Status},
@@ -15,13 +15,17 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::{
-    cache::Cache,
+    cache::{Cache, Dated, Loaded},
     failure::{Failure, Result},
     format::truncate,
     hidden::Hidden,
     params::Params,
     payload::PLACEHOLDER,
 };
+
+mod limits;
+
+pub(crate) use limits::Limit;
 
 /// Maximum number of rows, of keys, and of groups in a view.
 pub(crate) const MAX_LISTED: u32 = 100;
@@ -49,7 +53,6 @@ pub(crate) struct Outbox {
     pub(crate) tables: Arc<dyn OutboxTables>,
     counts: Arc<Cache<Option<StateCounts>>>,
     survey: Arc<Cache<OutboxSurvey>>,
-    for_overview: Arc<Cache<OutboxSurvey>>,
     hidden: Arc<Hidden>,
 }
 
@@ -59,25 +62,15 @@ pub(crate) struct OutboxView {
     /// The oldest rows that are set aside.
     pub(crate) set_aside: Vec<Row>,
     pub(crate) keys: Vec<Key>,
-    /// The keys that hold the most jobs, and those that have their own limit.
+    /// The keys that hold the most jobs and those that have their own limit, or else the keys with the searched text.
     pub(crate) limits: Vec<Limit>,
 }
 
-/// A key of the jobs with a concurrency.
 #[derive(Debug, Serialize)]
-pub(crate) struct Limit {
-    /// Name of the key in requests.
-    pub(crate) name: String,
-    pub(crate) scope: String,
-    pub(crate) set: String,
-    pub(crate) group: String,
-    pub(crate) key: String,
-    pub(crate) limit: u32,
-    pub(crate) has_own_limit: bool,
-    pub(crate) running: u64,
-    pub(crate) held: u64,
-    pub(crate) waited_ms: Option<u64>,
-    pub(crate) blockers: Vec<Blocker>,
+pub(crate) struct GroupView {
+    #[serde(flatten)]
+    pub(crate) group: GroupStatus,
+    pub(crate) follow_ups: Vec<FollowUpStatus>,
 }
 
 #[derive(Debug, Serialize)]
@@ -134,56 +127,49 @@ pub(crate) struct Key {
 
 impl Outbox {
     pub(crate) fn new(tables: Arc<dyn OutboxTables>, hidden: Arc<Hidden>) -> Self {
-        Outbox {
-            tables,
-            survey: Cache::new(SURVEY_MAX_AGE),
-            counts: Cache::new(SURVEY_MAX_AGE),
-            for_overview: Cache::new(OVERVIEW_MAX_AGE),
-            hidden,
-        }
+        Outbox { tables, survey: Cache::new(SURVEY_MAX_AGE), counts: Cache::new(SURVEY_MAX_AGE), hidden }
     }
 
-    pub(crate) async fn survey(&self) -> Result<Arc<OutboxSurvey>> {
+    pub(crate) async fn survey(&self) -> Loaded<OutboxSurvey> {
         let tables = self.tables.clone();
         self.survey.get(async move { in_time(tables.survey()).await }).await
     }
 
     /// Returns the survey for the list of queues, or the reason why it is missing. A slow survey continues for the next call.
-    pub(crate) async fn survey_for_overview(&self) -> std::result::Result<Arc<OutboxSurvey>, String> {
-        let Outbox { tables, for_overview, .. } = self.clone();
-        let loading =
-            tokio::spawn(
-                async move { for_overview.get(async move { in_time(tables.survey()).await }).await },
-            );
+    pub(crate) async fn survey_for_overview(&self) -> Result<Arc<Dated<OutboxSurvey>>, String> {
+        let Outbox { tables, survey, .. } = self.clone();
+        let load = async move { in_time(tables.survey()).await };
+        let loading = tokio::spawn(async move { survey.get_within(OVERVIEW_MAX_AGE, load).await });
         match tokio::time::timeout(OVERVIEW_TIMEOUT, loading).await {
             Ok(Ok(survey)) => survey.map_err(|failure| failure.message),
             _ => Err("the database has not counted them yet".to_owned()),
         }
     }
 
-    /// Loads the view. The parameter `key` selects the keys with that text.
-    pub(crate) async fn view(&self, params: &Params) -> Result<OutboxView> {
+    /// Loads the view. The parameter `key` selects the unique keys and the keys of a concurrency with that text.
+    pub(crate) async fn view(&self, params: &Params) -> Result<Dated<OutboxView>> {
         let (survey, rows, mut keys) = (self.survey().await?, set_aside(Vec::new()), KeyFilter::default());
         keys.key = Some(params.get("key").to_owned()).filter(|key| !key.is_empty());
         if keys.key.is_some() && !self.hidden.is_empty() {
             return Err(Failure::invalid(
-                "unique keys come from payloads, so they are hidden and can't be searched",
+                "keys come from payloads, so they are hidden and can't be searched",
             ));
         }
         keys.limit = Some(MAX_LISTED);
-        let (rows, keys) =
-            tokio::try_join!(in_time(self.tables.rows(&rows)), in_time(self.tables.keys(&keys)))?;
-        Ok(OutboxView {
+        let limits = async {
+            match &keys.key {
+                Some(key) => in_time(self.tables.limited_keys(None, key)).await,
+                None => Ok(survey.keys.iter().take(MAX_LISTED as usize).cloned().collect()),
+            }
+        };
+        let (rows, unique, limits) =
+            tokio::try_join!(in_time(self.tables.rows(&rows)), in_time(self.tables.keys(&keys)), limits)?;
+        Ok(survey.with(OutboxView {
             queues: survey.queues.iter().map(to_counts).collect(),
             set_aside: rows.into_iter().map(to_row).collect(),
-            keys: keys.into_iter().map(|key| to_key(self.shown(key))).collect(),
-            limits: survey
-                .keys
-                .iter()
-                .take(MAX_LISTED as usize)
-                .map(|key| Limit::of(key, &self.hidden))
-                .collect(),
-        })
+            keys: unique.into_iter().map(|key| to_key(self.shown(key))).collect(),
+            limits: limits.iter().map(|key| Limit::of(key, &self.hidden)).collect(),
+        }))
     }
 
     /// Reads the status of a job or a group. The caller hides its parts.
@@ -236,10 +222,15 @@ impl Outbox {
     }
 
     /// Reads the group with the parameter `id`.
-    pub(crate) async fn group(&self, mut params: Params) -> Result<GroupStatus> {
+    pub(crate) async fn group(&self, mut params: Params) -> Result<GroupView> {
         let id = parse_group_id(&params.require::<String>("id")?)?;
         let unknown = || Failure::not_found(format!("there is no group {id}; its retention may have ended"));
-        in_time(self.tables.group_status(id)).await?.ok_or_else(unknown)
+        let group = in_time(self.tables.group_status(id)).await?.ok_or_else(unknown)?;
+        Ok(GroupView { group, follow_ups: self.follow_ups(id).await? })
+    }
+
+    pub(crate) async fn follow_ups(&self, group: Uuid) -> Result<Vec<FollowUpStatus>> {
+        in_time(self.tables.follow_ups(group)).await
     }
 
     pub(crate) async fn put_back(&self, row: i64) -> Result<()> {
@@ -277,21 +268,8 @@ impl Outbox {
         key
     }
 
-    /// Sets or removes the own limit of a key, and returns the result for the log.
-    pub(crate) async fn set_limit(&self, name: &str, limit: Option<u32>) -> Result<String> {
-        self.survey.clear().await;
-        let survey = self.survey().await?;
-        let unknown = || Failure::not_found("this key no longer holds jobs; reload the page");
-        let key = survey.keys.iter().find(|key| self.hidden.mask(&key.id) == name).ok_or_else(unknown)?;
-        let is_set = in_time(self.tables.set_concurrency(key, limit)).await?;
-        self.survey.clear().await;
-        is_set
-            .then(|| format!("changed the key '{}' of {}", self.hidden.text(&key.key), key.group))
-            .ok_or_else(unknown)
-    }
-
     /// Counts the unsuccessful jobs. The result is `None` without the index of the states.
-    pub(crate) async fn counts(&self) -> Result<Arc<Option<StateCounts>>> {
+    pub(crate) async fn counts(&self) -> Loaded<Option<StateCounts>> {
         let tables = self.tables.clone();
         self.counts
             .get(async move { within(STATUS_TIMEOUT, tables.count_jobs(&JobFilter::new(), false)).await })
@@ -307,24 +285,6 @@ impl Outbox {
         is_changed
             .then_some(())
             .ok_or_else(|| Failure::not_found(format!("row {row} is missing, or is not set aside")))
-    }
-}
-
-impl Limit {
-    pub(crate) fn of(key: &LimitedKey, hidden: &Hidden) -> Self {
-        Limit {
-            name: hidden.mask(key.id.clone()),
-            scope: key.scope.clone(),
-            set: key.set.clone(),
-            group: key.group.clone(),
-            key: hidden.text(&key.key),
-            limit: key.limit,
-            has_own_limit: key.has_own_limit,
-            running: key.running,
-            held: key.held,
-            waited_ms: key.waited.map(|waited| waited.as_millis() as u64),
-            blockers: key.blockers.clone(),
-        }
     }
 }
 
