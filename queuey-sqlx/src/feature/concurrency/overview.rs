@@ -1,6 +1,9 @@
 //! The keys as operators see them. Without a scope, they are those of all scopes.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use queuey_core::{
     outbox::{Blocker, LimitedKey, OutboxSurvey},
@@ -72,13 +75,15 @@ pub(crate) async fn key_of_job(tx: &mut Transaction<'_>, id: Uuid) -> Result<Opt
     Ok(keys.pop())
 }
 
-/// Adds how long the held jobs of each key have waited, and for which jobs. The statuses tell which of those still run, because
-/// a place outlasts its lease until a sweep visits the key.
+/// Adds how long the held jobs of each key have waited, and for which jobs. A place outlasts its lease until a sweep visits the
+/// key. Its job counts as interrupted if its status agrees. The status alone can lapse while a transaction locks it.
 pub(crate) async fn add_waits(tx: &mut Transaction<'_>, keys: &mut [LimitedKey]) -> Result<()> {
     let mut keys = BTreeMap::from_iter(keys.iter_mut().filter_map(|key| Some((KeyId::parse(&key.id)?, key))));
     let mut lines = BTreeMap::new();
     let mut places = Vec::new();
+    let mut lapsed = BTreeSet::new();
     for (key, mut row) in limits::read(tx, &Vec::from_iter(keys.keys().copied())).await? {
+        lapsed.extend(row.places.iter().filter(|(_, place)| place.until <= row.now).map(|(run, _)| *run));
         row.expire();
         let used = (0..row.lines.len()).filter(|position| row.lines[*position].is_some());
         lines.extend(used.map(|position| (LineAddress { key, position }, 1)));
@@ -98,7 +103,8 @@ pub(crate) async fn add_waits(tx: &mut Transaction<'_>, keys: &mut [LimitedKey])
         let mut blocker = Blocker::default();
         blocker.id = id;
         blocker.started_at_ms = run.and_then(|row| row.started_at).map(unsigned);
-        blocker.is_interrupted = run.is_some_and(|row| row.visible_state(i64::MAX) == JobState::Interrupted);
+        blocker.is_interrupted = lapsed.contains(&(id, stage))
+            && run.is_some_and(|row| row.visible_state(i64::MAX) == JobState::Interrupted);
         if blocker.is_interrupted {
             key.running = key.running.saturating_sub(1);
             key.interrupted += 1;

@@ -1,5 +1,7 @@
 //! An action does what its dialog has shown, beside a second operator and through a reload.
 
+use std::time::Duration;
+
 use queuey::{ops::QueueAccess, prelude::*, status::JobState};
 use queuey_broker_tests::{Browser, Running, eventually, until};
 use queuey_sqlx::Group;
@@ -24,7 +26,8 @@ struct Scene {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dialog_asks_again_after_a_change_and_its_action_outlives_the_page() {
-    let desk = Desk::open().await;
+    let mut desk = Desk::open().await;
+    desk.store.tracker = desk.store.tracker.clone().lease(Duration::from_secs(15));
     let audit = FnHandler::<Audit, _>::new(async |_, _| Err(JobError::fatal_msg("the books are wrong")));
     let worker = Running::start(desk.builder().handler(audit)).await;
     let (_server, url) = desk.dashboard(" --write");
@@ -214,7 +217,6 @@ impl Scene {
         for table in ["jobs", "limits"] {
             database.sql(&format!("replace into queuey_{table} select * from kept_{table}")).await;
         }
-        database.sql("update queuey_jobs set due_at = 1 where state = 'running'").await;
         self.desk.reaches(running, JobState::Interrupted).await;
         self.open("outbox?key=acme");
         self.browser.sees("#limits [data-label=Running]", "0+ 2 interrupted");
