@@ -105,7 +105,7 @@ impl Scene {
         for _ in 0..3 {
             self.desk.store.enqueue(&Import { does: Does::Hang, customer: "acme".into() }).await.unwrap();
         }
-        let key = || self.json("outbox?key=acme")["limits"][0].take();
+        let key = || self.json("outbox?key=acme")["limits"][0].clone();
         eventually("one job runs", async || key()["running"] == 1 && key()["held"] == 2).await;
         self.open("outbox");
         self.browser.fill("main [name=key]", "acme\n");
