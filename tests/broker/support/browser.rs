@@ -118,6 +118,11 @@ impl Browser {
         self.post("/url", &json!({ "url": url })).expect("the page loads");
     }
 
+    /// Reloads the page, and waits until it has loaded.
+    pub fn reload(&self) {
+        self.post("/refresh", &json!({})).expect("the page loads");
+    }
+
     /// Sets the size of the viewport, and the colour scheme `light` or `dark`.
     pub fn emulate(&self, width: u32, height: u32, scheme: &str) {
         let metrics = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });

@@ -101,24 +101,39 @@ async fn an_edit_warns_of_a_stale_order_key_and_the_job_keeps_its_former_payload
     browser.fill("textarea", r#"{"customer":"acme"}"#);
     browser.click("#confirm", "");
     browser.sees("#refusal", r#"keeps the order key "acem""#);
-    browser.fill("[name=new_order_key]", "acme\n");
+    browser.fill("[name=new_order_key]", "acme");
+    browser.confirm_and_reload();
     browser.sees("#operations", "Replayed 1 of 1");
 
     let fail = FnHandler::<Book, _>::new(async |_, ctx| {
         Err(JobError::fatal_msg(format!("key {:?}", ctx.order_key())))
     });
-    let running =
-        Running::start(Worker::<Set>::builder(backend).close_backend_on_shutdown(false).handler(fail)).await;
+    let builder = Worker::<Set>::builder(backend.clone()).close_backend_on_shutdown(false);
+    let running = Running::start(builder.handler(fail)).await;
     running.until_ended(1).await;
     browser.click("a", "Refresh");
     browser.click(".entry summary", r#"key Some("acme")"#);
     browser.sees(".entry .badge", "Edited");
     browser.sees(".entry pre", r#"{"customer":"acem"}"#);
+
+    // A colleague replays the job during the next edit. Its new dead letter has the same id, and must stay.
+    browser.click("button", "Edit and replay");
+    browser.fill("textarea", r#"{"customer":"apex"}"#);
+    browser.fill("[name=new_order_key]", "apex");
+    assert_eq!(post(&format!("{root}api/replay"), &format!("queue={queue}&limit=1")), 202);
+    running.until_ended(2).await;
+    browser.confirm();
+    browser.sees("#operations", "Replayed 0 of 1 dead letter. 1 dead letter was already gone");
+    browser.sees(".entry:only-child summary code", r#"{"customer":"acme"}"#);
+    assert!(backend.is_idle(&[Set::Work]));
+    assert_eq!(running.stats().started, 2);
+    browser.assert_no_errors();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_shows_its_ending_and_an_unfinished_replay_outlasts_later_operations() {
     let browser = Browser::start();
+    let colleague = Browser::start();
     let backend = Arc::new(MemoryBackend::new());
     queuey::Backend::declare(&*backend, &[queuey_tests::simple_queue("mails")]).await.unwrap();
     let messages = (0..36).map(|order| {
@@ -141,9 +156,20 @@ async fn a_group_shows_its_ending_and_an_unfinished_replay_outlasts_later_operat
     browser.evaluate("document.querySelector('[name=rate]').value = '1/s'");
     browser.click("#confirm", "");
     browser.sees("#operations progress:not([value='0'])", "");
+
+    // A colleague stops the replay from the list of all queues, while the same dialog is open here.
     browser.click("button", "Stop");
-    browser.confirm_and_reload();
-    browser.sees("#operations", "Stopped with");
+    colleague.open(&format!("{root}dead"));
+    colleague.click("#operations:has(progress) button", "Stop");
+    colleague.confirm_and_reload();
+    colleague.sees("#operations", "Stopped with");
+    let replayed = backend.pending("mails").len();
+    browser.confirm();
+    for page in [&browser, &colleague] {
+        page.sees("#operations:not(:has(button))", &format!("Replayed {replayed} of 34 dead letters."));
+    }
+    browser.sees("button", &format!("Replay {}", 34 - replayed));
+
     for _ in 0..40 {
         get(&format!("{root}api/export?queue=mails&limit=1"));
     }
@@ -153,6 +179,28 @@ async fn a_group_shows_its_ending_and_an_unfinished_replay_outlasts_later_operat
         browser.sees("#operations", " of 34 dead letters");
     }
     browser.sees(".empty", "No dead letter matches the filter");
+    export_a_group_after_a_reload_and_a_deletion(&browser, &colleague, &root);
+}
+
+fn export_a_group_after_a_reload_and_a_deletion(browser: &Browser, colleague: &Browser, root: &str) {
+    browser.open(&format!("{root}dead?queue=mails"));
+    browser.click("#groups a", "already charged");
+    browser.sees("a", "Export 2");
+    browser.reload();
+    browser.sees("a", "Export 2");
+    // A tab in the background doesn't refresh itself, so its link still counts the deleted dead letter.
+    browser.evaluate("void Object.defineProperty(document, 'hidden', { value: true })");
+    colleague.open(&format!("{root}dead?queue=mails"));
+    colleague.click(".entry summary", "order 0:");
+    confirm(colleague, ".entry button", "Delete");
+    colleague.sees("#operations", "Deleted 1 of 1");
+
+    browser.click("a", "Export 2");
+    let file = browser.download("mails.dead.jsonl");
+    assert!(file.lines().count() == 1 && file.contains("order 1:"), "{file}");
+    browser.reload();
+    browser.sees("#operations", "Exported 1 of 2 dead letters. 1 dead letter was already gone");
+    browser.sees(".entry:only-child summary", "order 1:");
 }
 
 #[tokio::test(flavor = "multi_thread")]

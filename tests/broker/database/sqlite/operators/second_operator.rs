@@ -39,6 +39,7 @@ async fn a_dialog_asks_again_after_a_change_and_its_action_outlives_the_page() {
     scene.change_a_limit().await;
     scene.pause().await;
     scene.page_through_delayed_jobs().await;
+    scene.filter_by_due_time();
     scene.change_delayed_jobs();
     scene.lose_a_worker(worker).await;
     scene.browser.assert_no_errors();
@@ -102,14 +103,16 @@ impl Scene {
     }
 
     async fn change_a_limit(&self) {
-        for _ in 0..3 {
-            self.desk.store.enqueue(&Import { does: Does::Hang, customer: "acme".into() }).await.unwrap();
+        for customer in ["zenith", "zenith", "acme", "acme", "acme"] {
+            self.desk.store.enqueue(&Import { does: Does::Hang, customer: customer.into() }).await.unwrap();
         }
         let key = || self.json("outbox?key=acme")["limits"][0].clone();
         eventually("one job runs", async || key()["running"] == 1 && key()["held"] == 2).await;
         self.open("outbox");
         self.browser.fill("main [name=key]", "acme\n");
-        self.browser.sees("main:has([name=key][value=acme]) #limits", "acme");
+        sees_only_key(&self.browser, "acme");
+        self.browser.reload();
+        sees_only_key(&self.browser, "acme");
         self.browser.click("#limits button", "Change limit");
         let form = format!("name={}&limit=", key()["name"].as_str().unwrap());
         assert_eq!([50_000, 0].map(|limit| self.post("outbox/limit", &format!("{form}{limit}"))), [400, 204]);
@@ -117,7 +120,11 @@ impl Scene {
         self.browser.sees("#refusal", "the limit of this key was set to 0");
         self.browser.click("#cancel", "");
 
-        self.browser.sees("#limits .badge", "paused");
+        self.colleague.open(&format!("{}outbox", self.url));
+        self.colleague.sees("main:has([name=key][value='']) #limits tbody:has(tr + tr)", "zenith");
+        self.colleague.fill("main [name=key]", "zenith\n");
+        sees_only_key(&self.colleague, "zenith");
+        self.browser.sees("#limits tbody tr:only-child .badge", "paused");
         self.browser.click("#limits button", "Change limit");
         self.browser.press("\n");
         self.browser.sees("body:not(:has(dialog[open]))", "");
@@ -126,6 +133,7 @@ impl Scene {
         self.browser.fill("dialog [name=limit]", "2");
         self.browser.confirm_and_reload();
         eventually("two jobs run", async || key()["running"] == 2).await;
+        sees_only_key(&self.browser, "acme");
     }
 
     async fn pause(&self) {
@@ -154,15 +162,29 @@ impl Scene {
         let notes = Vec::from_iter((0..120).map(|_| Note(Does::Succeed)));
         self.desk.store.enqueue_many_with(&notes, EnqueueOptions::after(HOUR)).await.unwrap();
         self.desk.store.enqueue_after(&call(Does::Succeed), 5 * HOUR).await.unwrap();
+        self.desk.store.enqueue_after(&call(Does::Die), 7 * HOUR).await.unwrap();
         self.open("delayed?queue=desk.calls");
         self.browser.click("button", "Read the jobs");
-        self.browser.sees("#delayed-jobs", "Jobs 1 to 100 of 121");
+        self.browser.sees("#delayed-jobs", "Jobs 1 to 100 of 122");
         self.browser.click("a", "Read the next page");
-        self.browser.sees("#delayed-jobs", "Jobs 101 to 121 of 121");
-        self.browser.evaluate("location.reload()");
+        self.browser.sees("#delayed-jobs", "Jobs 101 to 122 of 122");
+        self.browser.reload();
         self.browser.sees("#delayed-jobs tr:last-child summary", "s3cret");
+    }
 
+    fn filter_by_due_time(&self) {
         self.browser.fill("[name=due_after]", "2h\n");
+        self.browser.sees("button", "Run 2 scheduled jobs now");
+        self.browser.reload();
+        self.browser.sees("main:has([name=due_after][value='2h']) button", "Run 2 scheduled jobs now");
+
+        self.colleague.open(&format!("{}delayed?queue=desk.calls", self.url));
+        self.colleague.fill("[name=due_after][value='']", "6h\n");
+        self.colleague.click("main:has([value='6h']) #delayed-jobs tbody tr:only-child button", "Remove");
+        self.colleague.confirm();
+        self.colleague.sees("#operations", "Removed 1 of 1");
+        self.browser.sees("main:has([value='2h']) #delayed-jobs tbody tr:only-child", "Succeed");
+
         self.browser.click(
             "button[data-effect*='Due after: 2h'][data-effect*='is paused']",
             "Run 1 scheduled job now",
@@ -225,4 +247,10 @@ impl Scene {
         self.browser.confirm_and_reload();
         self.browser.sees("#job .badge", "Cancelled");
     }
+}
+
+/// Waits until the page of the outbox has `key` in its search field, and lists no other key of a concurrency.
+#[track_caller]
+fn sees_only_key(browser: &Browser, key: &str) {
+    browser.sees(&format!("main:has([name=key][value={key}]) #limits tbody tr:only-child"), key);
 }
