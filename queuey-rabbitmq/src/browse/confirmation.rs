@@ -32,7 +32,7 @@ pub(crate) async fn confirmed_level(live: &Arc<LiveConnection>, queue: &ShortStr
     }
 }
 
-/// Counts a queue that seems empty. The connection must have no other user, because the broker may close it for lack of a leader.
+/// Counts a queue that seems empty. The connection ends if the queue has no leader.
 pub(crate) async fn confirm(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<Level> {
     let is_refusal = |error: &lapin::Error| {
         Refusal::of(error).is_some_and(|it| it.is_missing() || it.code == ACCESS_REFUSED)
@@ -43,13 +43,13 @@ pub(crate) async fn confirm(live: &Arc<LiveConnection>, queue: &ShortString) -> 
         _ => {
             // The broker would answer a close only after the request that hangs.
             live.abort();
-            Err(unconfirmed(queue))
+            Err(unconfirmed(queue.as_str()))
         }
     }
 }
 
-pub(crate) fn unconfirmed(queue: &ShortString) -> Error {
-    Error::Unavailable { queue: queue.to_string(), why: "no leader confirms that it is empty".to_owned() }
+pub(crate) fn unconfirmed(queue: &str) -> Error {
+    Error::Unavailable { queue: queue.to_owned(), why: "no leader confirms that it is empty".to_owned() }
 }
 
 async fn count_as_consumer(live: &Arc<LiveConnection>, queue: &ShortString) -> lapin::Result<Level> {

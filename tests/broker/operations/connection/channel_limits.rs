@@ -3,10 +3,11 @@
 use std::{fmt::Debug, time::Duration};
 
 use futures_util::future::join_all;
-use queuey::{Error, operate::Operate as _, prelude::*};
+use queuey::{Error, operate::Operate as _, ops::QueueHandle, prelude::*};
 use queuey_broker_tests::{
     Admin, Fault, Frame, Node, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
 };
+use queuey_core::store::QueueParts;
 use queuey_tests::simple_queue;
 use tokio::task::JoinSet;
 
@@ -88,6 +89,21 @@ async fn one_connection_outlasts_more_refusals_than_it_has_channels() {
     }
     backend.publish(&job(&work, "a"), Some(SECOND)).await.unwrap();
     assert_eq!(events.lost(), 0);
+
+    // The second connection is the backend's own, and the third that of a scan.
+    let empty = simple_queue(unique("channels", "empty"));
+    let full = simple_queue(unique("channels", "full"));
+    backend.declare(&[empty.clone(), full.clone()]).await.unwrap();
+    backend.publish(&job(&full, "a"), None).await.unwrap();
+    for (connections, queue, removed) in [(2, empty, 0), (3, full, 1)] {
+        node.ctl(&["set_vhost_limits", "-p", "/", &format!(r#"{{"max-connections": {connections}}}"#)]).await;
+        let report = QueueHandle::new(QueueParts::of(backend.clone()), queue, "channels.log".to_owned())
+            .clear()
+            .await
+            .unwrap();
+        let has_all = report.gaps.iter().all(|gap| gap.text.starts_with("hold queues"));
+        assert!(has_all && report.removed == removed, "{connections} connections: {report:?}");
+    }
     backend.close().await.unwrap();
 }
 
