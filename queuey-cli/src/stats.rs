@@ -188,6 +188,7 @@ async fn read(
             Error::AccessRefused { .. } if request.further.contains(&name) => {}
             // A known queue may not be declared on this broker yet.
             Error::NoQueue(_) if request.queue.is_none() => continue,
+            Error::Unavailable { .. } if request.queue.is_none() => message!("queuey: {error}"),
             error => return Err(error.into()),
         }
         let outbox = outbox.map(|outbox| OutboxBacklog::of(outbox, &name));

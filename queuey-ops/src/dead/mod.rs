@@ -130,7 +130,8 @@ impl DeadLetters {
         &self.source.progress
     }
 
-    /// Returns the number of dead letters, excluding those that a running scan has received.
+    /// Returns the number of dead letters, excluding those that a running scan has received. RabbitMQ reports zero while
+    /// the dead-letter queue has no leader.
     ///
     /// # Errors
     ///

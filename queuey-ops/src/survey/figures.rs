@@ -120,7 +120,7 @@ impl<'a> Counter<'a> {
         };
         let level = match seen.and_then(|seen| seen.messages_ready).zip(activity.consumers) {
             Some((ready, consumers)) if self.sources.session.is_polling => Some(Level::new(ready, consumers)),
-            _ => self.sources.level(name).await?,
+            _ => self.level(name).await?,
         };
         Ok(level.map(|level| Figures {
             ready: Some(level.ready),
@@ -141,10 +141,19 @@ impl<'a> Counter<'a> {
         if self.is_unlisted(&name) || self.sources.session.is_polling && total.is_some() {
             return total;
         }
-        match self.sources.level(&name).await.ok()?? {
+        match self.level(&name).await.ok()?? {
             Level { ready, consumers: 0, .. } => Some(ready),
             Level { ready, .. } => Some(total?.max(ready)),
         }
+    }
+
+    /// Counts over AMQP, where a queue without a leader seems empty. Only the management API tells the two apart.
+    async fn level(&self, name: &str) -> Result<Option<Level>> {
+        let level = self.sources.level(name).await?;
+        if level == Some(Level::default()) && self.seen(name).is_some_and(QueueSeen::is_out_of_service) {
+            return Err(Error::Unavailable { queue: name.to_owned(), why: "it has no leader".to_owned() });
+        }
+        Ok(level)
     }
 
     async fn until_deadline<T>(

@@ -6,7 +6,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{RabbitMqBackend, RabbitMqOptions, ops::QueueAccess, prelude::*};
+use queuey::{
+    RabbitMqBackend, RabbitMqOptions,
+    ops::{Management, QueueAccess},
+    prelude::*,
+};
 use queuey_broker_tests::{ClosedPort, Cluster, Running, eventually, is_long, until};
 use queuey_core::operate::Operate;
 use tokio::{sync::watch, time::sleep};
@@ -120,18 +124,30 @@ async fn no_job_runs_after_a_complete_clear_whose_leader_was_killed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_command_takes_a_queue_without_a_majority_for_empty() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::start_with_management().await;
     let [leader, other, survivor] = cluster.members() else { panic!("three members") };
     let producer = Producer::<Shop>::new(queuey::connect(leader.url()).await.unwrap()).await.unwrap();
     producer.try_enqueue_many(&Vec::from_iter((0..200).map(|_| Mail))).await.unwrap();
+    let watcher = Producer::<Shop>::new(queuey::connect(survivor.url()).await.unwrap()).await.unwrap();
+    let api = Management::new(survivor.url(), Some(&survivor.management_url())).unwrap();
+    let queue = watcher.queue(Shop::Mails).management(api);
+    assert_eq!(queue.counts().await.unwrap().dead, Some(0), "an empty queue with a leader");
     tokio::join!(leader.kill9(), other.kill9());
-    let closed = ClosedPort::new();
-    let run = |arguments: &str| {
+    let run_with = |api: String, arguments: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_command-line"));
-        command.args(arguments.split(' ')).args(["--url", survivor.url()]);
-        command.env("QUEUEY_MGMT_URL", format!("http://{}", closed.address()));
+        command.args(arguments.split(' ')).args(["--url", survivor.url()]).env("QUEUEY_MGMT_URL", api);
         tokio::task::spawn_blocking(move || command.output().unwrap())
     };
+    let counts = queue.counts().await;
+    assert!(matches!(counts, Err(queuey::Error::Unavailable { .. })), "{counts:?}");
+    for (arguments, code) in [("stats clearing.mails", 1), ("stats", 0)] {
+        let output = run_with(survivor.management_url(), arguments).await.unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("no leader"), "{output:?}");
+        assert!(!String::from_utf8_lossy(&output.stdout).contains("\t0"), "{output:?}");
+    }
+    let closed = ClosedPort::new();
+    let run = |arguments| run_with(format!("http://{}", closed.address()), arguments);
     let clearing = run("queue clear clearing.mails --yes");
     let retiring = run("queue retire clearing.mails --blind --yes");
     for (running, code) in [(clearing, 4), (retiring, 1)] {

@@ -2,7 +2,7 @@
 
 use crate::{
     network::Network,
-    node::{Node, new_place, node_release, require_nodes, script, started},
+    node::{Node, free_port, new_place, node_release, require_nodes, script, started},
     require,
 };
 
@@ -28,7 +28,7 @@ impl Cluster {
     /// Starts three nodes of [`node_release`] and waits until they form a cluster,
     /// which takes 10 to 30 seconds.
     pub async fn start() -> Self {
-        Self::launch(false).await
+        Self::launch(false, false).await
     }
 
     /// Starts a cluster like [`start`](Self::start), with the proxies that [`cut_off`](Self::cut_off) needs.
@@ -36,10 +36,15 @@ impl Cluster {
     /// Ends the test as not run before RabbitMQ 4.3, where a node needs a restart after a long partition.
     pub async fn start_with_proxies() -> Self {
         require(node_release() == "4.3", "RabbitMQ 4.3");
-        Self::launch(true).await
+        Self::launch(true, false).await
     }
 
-    async fn launch(has_proxies: bool) -> Self {
+    /// Starts a cluster like [`start`](Self::start), in which each node has the management API.
+    pub async fn start_with_management() -> Self {
+        Self::launch(false, true).await
+    }
+
+    async fn launch(has_proxies: bool, has_management: bool) -> Self {
         require_nodes();
         let version = node_release();
         let (name, folder) = new_place();
@@ -54,6 +59,11 @@ impl Cluster {
         let mut start = script(&["cluster", &MEMBERS.to_string(), version, &name, folder]);
         if version.starts_with("3.") {
             start.env("ADVANCED_CONF", SHORT_REPEAT);
+        }
+        if has_management {
+            let ports =
+                members.iter_mut().map(|member| member.management_port.insert(free_port()).to_string());
+            start.env("MGMT_PORT", Vec::from_iter(ports).join(" "));
         }
         let mut network = None;
         if has_proxies {

@@ -64,7 +64,7 @@ pub struct Node {
     pub(crate) name: String,
     pub(crate) url: String,
     tls_port: Option<u16>,
-    management_port: Option<u16>,
+    pub(crate) management_port: Option<u16>,
     management_tls_port: Option<u16>,
     folder: PathBuf,
     /// Options under which the node returns to the pool on drop. `None` removes the node instead.
@@ -470,7 +470,7 @@ impl Drop for Node {
 
 /// Returns a free port below the ephemeral range and above the ports that nodes pick themselves. The port
 /// stays reserved until the process exits, because a node listens only seconds later, and may restart.
-fn free_port() -> u16 {
+pub(crate) fn free_port() -> u16 {
     static RESERVED: Mutex<Vec<PortReservation>> = Mutex::new(Vec::new());
     let reserve = |port: u16| {
         let reservation = PortReservation::new(port)?;

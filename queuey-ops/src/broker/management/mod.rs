@@ -204,7 +204,7 @@ impl Management {
     /// Returns all queues without message counts. Uses a single request, because queues can move between
     /// pages.
     pub(crate) async fn list_queues(&self) -> Result<Vec<QueueSeen>, ManagementError> {
-        let columns = "name,durable,arguments,node,members,policy,operator_policy";
+        let columns = "name,durable,arguments,node,members,state,policy,operator_policy";
         let path = format!("queues/{}?disable_stats=true&columns={columns}", self.encoded_vhost());
         self.get(&path, "the queues").await
     }

@@ -45,6 +45,8 @@ pub(crate) struct Placement {
     pub(crate) node: Value,
     /// Names of the nodes that have a replica.
     pub(crate) members: Value,
+    /// A word such as `running`, or `minority` if most replicas are down.
+    pub(crate) state: Value,
     /// Name of the policy that applies, or null if no policy applies. `None` if the broker omits the field.
     #[serde(deserialize_with = "keep_null")]
     pub(crate) policy: Option<Value>,
@@ -58,6 +60,11 @@ fn keep_null<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Er
 }
 
 impl QueueSeen {
+    /// Returns `true` if the broker says that no node serves the queue.
+    pub(crate) fn is_out_of_service(&self) -> bool {
+        matches!(self.placement.state.as_str(), Some("minority" | "down" | "crashed" | "stopped"))
+    }
+
     /// Returns the number of jobs that wait inside a quorum queue, because of a policy `delayed-retry-type` or the
     /// option `retry_in_place` of 0.1.1. Includes dead letters that the broker has yet to route. `None` if the counts of a
     /// quorum queue are unknown.
