@@ -64,7 +64,10 @@ pub use handler::job_error::{Fatal, JobError, JobErrorKind, JobResult};
 pub use handler::layer::{Layer, Next, Settling};
 pub use handler::next_job::NextJob;
 pub use handler::{FnHandler, JobHandler, breaker::Breaker};
-pub use job::{Job, Question, SameSet, concurrency::Concurrency, on_queue::OnQueue, uniqueness::Uniqueness};
+pub use job::{
+    Job, Question, SameSet, concurrency::Concurrency, on_queue::OnQueue, signal_type::SignalType,
+    signals::Signalled, uniqueness::Uniqueness,
+};
 pub use memory::{AckKind, MemoryBackend};
 pub use monitoring::health::{BackendProbe, Check, CheckState, WorkerHealth};
 #[doc(hidden)]

@@ -23,6 +23,7 @@ pub use crate::{
         attempt_errors::push_error,
         import::imported_at_ms,
         key_limit::KeyLimit,
+        signals::SignalWait,
         tags::{Cancellation, add_tag, key_of_tag, remove_tags},
         tracked::mark_tracked,
     },
@@ -36,6 +37,8 @@ pub use crate::{
     job::{
         is_name_of,
         payload::read_payload,
+        queues_of,
+        signals::SignalsOf,
         uniqueness::{NotUnique, UNIQUE_METADATA, UNTIL_STARTED_METADATA, unique_key},
     },
     monitoring::health::{CheckReporter, HealthCheck},

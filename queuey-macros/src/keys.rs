@@ -368,9 +368,9 @@ fn parse_body(key: &Ident, input: ParseStream<'_>) -> syn::Result<EntryBody> {
             return Err(syn::Error::new(equals.span, "expected a value after `=`"));
         }
         // A type such as `Vec<u8>` is not an expression.
-        EntryBody::Expr(if key == "answer" {
+        EntryBody::Expr(if key == "answer" || key == "signal" {
             let ty: syn::Type = ahead.parse().map_err(|error| {
-                syn::Error::new(error.span(), "`answer`: expected a type such as `Quote`")
+                syn::Error::new(error.span(), format!("`{key}`: expected a type such as `Quote`"))
             })?;
             Expr::Verbatim(quote::quote!(#ty))
         } else {
@@ -424,7 +424,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         "batch" | "within" => "`#[handler(…)]`",
         "queue" | "alias" | "ignores" | "expires_after" | "overlap" | "every" | "cron" | "zone"
         | "missed" | "catch_up" | "schedule" | "rate_by" | "concurrency_by" | "concurrency_group" | "on"
-        | "tracked" | "unique" | "unique_by" | "breaker_by" => "`#[job(…)]`",
+        | "tracked" | "signal" | "unique" | "unique_by" | "breaker_by" => "`#[job(…)]`",
         "exchange" => "`#[job(on(…))]` or `#[event(…)]`",
         "declare" | "any_key" => "`#[job(on(…))]`",
         "allow_no_subscriber" => "`#[event(…)]`",

@@ -171,6 +171,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `unique_by = account` | the payload | the field that is the unique key |
 /// | `key = customer` | none | field with `Display`; jobs with equal keys run in order on a queue with `shards` |
 /// | `answer = Quote` | none | type that the handler returns to `Producer::ask` |
+/// | `signal = Approval` | none | type of the value for which the handler can wait, with `queuey_sqlx::Signals`; implies `tracked` |
 /// | `tracked` | off | store each job's status, with `queuey_sqlx::Tracker` |
 /// | `on(…)` | none | events of other services that become this job; may repeat |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |

@@ -52,8 +52,20 @@ pub enum Error {
         /// The size in bytes.
         size: usize,
     },
-    /// A cursor or an answer doesn't fit the requested type, or a cursor can't be serialized.
-    #[error("a cursor or an answer doesn't fit its type: {0}")]
+    /// A signal's JSON exceeds [`Progress::MAX_BYTES`](crate::Progress::MAX_BYTES). Nothing was written.
+    #[error(
+        "the signal has {size} bytes, and 65536 is the maximum: store the data elsewhere, and send its key"
+    )]
+    #[non_exhaustive]
+    SignalTooLarge {
+        /// The size in bytes.
+        size: usize,
+    },
+    /// The name of a wait is empty or too long. Nothing was written.
+    #[error("the name of a wait has 1 to 200 bytes")]
+    InvalidWaitName,
+    /// A cursor, an answer or a signal doesn't fit the requested type, or can't be serialized.
+    #[error("a cursor, an answer or a signal doesn't fit its type: {0}")]
     Json(#[from] serde_json::Error),
     /// The running job belongs to no group, or all members of its group have ended.
     #[error("only a running member of a group can add members")]

@@ -3,7 +3,7 @@
 //! - [`Store::enqueue`] commits a job by itself, and [`Store::on`] adds it to your transaction. For a library other than sqlx,
 //!   enable `diesel-async` or `sea-orm`, or implement [`Connection`](connection::Connection).
 //! - [`Unique`] allows one job per key, and a [`Group`] runs a follow-up after many jobs.
-//! - [`Tracker`] reads the status and the [`Progress`] of tracked jobs.
+//! - [`Tracker`] reads the status and the [`Progress`] of tracked jobs, and a job waits for its [`Signals`].
 //!
 //! A store sets its other parts up by itself:
 //!
@@ -47,7 +47,7 @@ pub use outbox::{
     relay::{Relay, RelayHandle},
 };
 pub use queuey_core::status::{
-    Fraction, GroupState, GroupStatus, JobFilter, JobPage, JobState, PageToken, Status,
+    Fraction, GroupState, GroupStatus, JobFilter, JobPage, JobState, PageToken, SignalReceipt, Status,
 };
 #[cfg(feature = "mysql")]
 pub use sqlx::MySql;
@@ -57,4 +57,4 @@ pub use sqlx::Postgres;
 pub use sqlx::Sqlite;
 pub use store::{OnConnection, Store, StoreBuilder};
 pub use tables::Tables;
-pub use tracker::{Answers, Progress, Tracker, group::Group};
+pub use tracker::{Answers, Progress, Signals, Tracker, group::Group};

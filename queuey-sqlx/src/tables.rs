@@ -8,9 +8,10 @@ use queuey_core::{
         Erasure, FinishedJob, FollowUpStatus, HeldKey, KeyFilter, LimitedKey, OutboxSurvey, OutboxTables,
         RowFilter, StateCounts, StoredRow, TablesReply,
     },
-    status::{GroupStatus, JobFilter, JobPage, Status},
+    status::{GroupStatus, JobFilter, JobPage, JobState, SignalReceipt, Status, WaitStatus},
     store::{KeyLimit, readdress, sql_millis},
 };
+use serde_json::value::RawValue;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -23,8 +24,9 @@ use crate::{
     feature::{
         concurrency::{
             overview::{add_waits, fullest_keys, key_of_job, keys_named},
-            upkeep::set_limit,
+            upkeep::{resume_key, set_limit},
         },
+        signals,
         status::{
             adding::for_each_tracked, change::Change, identity::Identity, reading::StatusReader,
             request::StatusRequest,
@@ -40,7 +42,6 @@ use crate::{
     table::{
         groups,
         key_id::KeyId,
-        leaders::DelayedRows,
         limits::ScopedKey,
         once::{
             held_keys,
@@ -49,7 +50,12 @@ use crate::{
             unique_keys::{KeyChange, KeyLocks},
         },
         outbox,
-        outbox::{StoredJob, dead_rows, selection::Selection, survey, survey::SURVEY_TIMEOUT},
+        outbox::{
+            StoredJob, dead_rows,
+            selection::Selection,
+            survey,
+            survey::{Extent, SURVEY_TIMEOUT},
+        },
     },
 };
 
@@ -201,6 +207,44 @@ impl<DB: Database> OutboxTables for Tables<DB> {
         })
     }
 
+    fn resume_key<'a>(&'a self, key: &'a LimitedKey) -> TablesReply<'a, bool> {
+        reply(async move {
+            let Some(id) = KeyId::parse(&key.id) else { return Ok(false) };
+            resume_key(&self.pool(), id).await
+        })
+    }
+
+    fn waits(&self, id: Uuid) -> TablesReply<'_, Vec<WaitStatus>> {
+        reply(async move {
+            let Some(job) = self.reader().view_of_any_type(id, false).await? else { return Ok(Vec::new()) };
+            let pool = self.pool();
+            transact!(&pool, Mode::Read, |tx| signals::list(tx, &job.row).await).await
+        })
+    }
+
+    fn signal<'a>(
+        &'a self,
+        id: Uuid,
+        name: &'a str,
+        json: &'a str,
+    ) -> TablesReply<'a, Option<SignalReceipt>> {
+        Box::pin(async move {
+            let value: &RawValue =
+                serde_json::from_str(json).map_err(|error| format!("the value is not JSON: {error}"))?;
+            let found = self.reader().view_of_any_type(id, self.scope.is_some()).await?;
+            let Some(job) = found else { return Ok(None) };
+            let address = signals::Address::of_status(&job.row, name)?;
+            if job.row.state.is_final() && job.row.state != JobState::Dead {
+                return Ok(Some(SignalReceipt::Ended));
+            }
+            let sending = reply_of!(self, Mode::WRITE, |tx, _| async {
+                let receipt = address.send(tx, value.get()).await?;
+                outbox::notify_relays(tx).await.map(|()| Some(receipt))
+            });
+            sending.await
+        })
+    }
+
     fn key_of_job(&self, id: Uuid) -> TablesReply<'_, Option<LimitedKey>> {
         reply_of!(self, Mode::Read, |tx, _| key_of_job(tx, id))
     }
@@ -242,7 +286,7 @@ impl<DB: Database> OutboxTables for Tables<DB> {
 async fn survey_with_waits(tx: &mut Transaction<'_>, scope: Option<&str>) -> Result<OutboxSurvey> {
     tx.set_time_limit(SURVEY_TIMEOUT);
     require_newest(tx).await?;
-    let mut survey = survey_tables(tx, scope, None).await?;
+    let mut survey = survey_tables(tx, scope, Extent::All).await?;
     if !survey.keys.is_empty() {
         add_waits(tx, &mut survey.keys).await?;
     }
@@ -294,23 +338,18 @@ async fn hasten_statuses(
     apply_changes(tx, &requests, Terms::OUTSIDE_WORKER).await.map(drop)
 }
 
-/// Surveys one scope, or all scopes with `None`. If the `delayed` rows of that scope are known, it doesn't read them.
+/// Surveys one scope, or all scopes with `None`.
 pub(crate) async fn survey_tables(
     tx: &mut Transaction<'_>,
     scope: Option<&str>,
-    delayed: Option<DelayedRows>,
+    extent: Extent,
 ) -> Result<OutboxSurvey> {
     let selection = Selection::of_scope(scope);
     let mut survey = OutboxSurvey::default();
     survey.split = describe_split(tx).await?;
     survey.is_contested = relays::is_contested(tx, scope).await?;
     tx.set_time_limit(SURVEY_TIMEOUT);
-    survey.queues = match delayed {
-        Some(delayed) => {
-            delayed.add_to(scope.unwrap_or_default(), survey::count_undelayed(tx, &selection).await?)
-        }
-        None => survey::count_by_queue(tx, &selection).await?,
-    };
+    survey.queues = survey::count_by_queue(tx, &selection, extent).await?;
     let has_held = survey.queues.iter().any(|rows| rows.held > 0);
     survey.keys = fullest_keys(tx, scope, has_held).await?;
     Ok(survey)

@@ -55,7 +55,7 @@
 //! | Batch handlers | [`JobBatch`], [`BatchResult`] | [`job_handling`] |
 //! | Layers | [`Layer`], [`Next`], [`Envelope`] | |
 //! | Schedules | [`Schedule`](recurring::Schedule) | [`recurring`] |
-//! | Chains and answers | [`Chain`], [`Question`] | |
+//! | Chains, answers and signals | [`Chain`], [`Question`], [`Signalled`] | |
 //! | Events | [`Event`](macro@Event) | [`events`] |
 //! | Workers | [`Worker`], [`WorkerBuilder`], [`WorkerHandle`], [`RunReport`] | |
 //! | Pausing and cancelling | [`WorkerHandle::pause`], [`Producer::cancel`] | |
@@ -112,8 +112,8 @@ pub use queuey_core::__private;
 pub use queuey_core::{
     Backend, BatchResult, BoxError, BoxFuture, BulkEnqueue, BulkResults, Chain, EnqueueOptions, Envelope,
     Error, Fatal, Job, JobBatch, JobContext, JobError, JobResult, Layer, MemoryBackend, NewJob, Next,
-    Producer, Question, QueueSet, Result, RetryPolicy, RunReport, State, Worker, WorkerBuilder, WorkerHandle,
-    observe, propagator,
+    Producer, Question, QueueSet, Result, RetryPolicy, RunReport, Signalled, State, Worker, WorkerBuilder,
+    WorkerHandle, observe, propagator,
 };
 #[cfg(feature = "dashboard")]
 pub use queuey_dashboard::dashboard;

@@ -8,11 +8,12 @@
 //! | queues | [`QueueConfig`], [`QueueKind`], [`QueueName`], [`QueueSets`] |
 //! | speed | [`Prefetch`], [`Rate`], [`RateOver`], [`Pause`] |
 //! | the details of a [`RetryPolicy`](crate::RetryPolicy) | [`Backoff`], [`Jitter`], [`RetryDecision`], [`OnRetry`] |
-//! | the rules of a job type | [`Concurrency`], [`Uniqueness`] |
+//! | the rules of a job type | [`Concurrency`], [`Uniqueness`], [`SignalType`] |
 //! | the queue of a job | [`OnQueue`], [`SameSet`] |
 //! | limits | [`DEFAULT_MAX_PRIORITY`], [`MAX_DELAY`] |
 
 pub use queuey_core::{
     Backoff, Concurrency, DEFAULT_MAX_PRIORITY, Jitter, MAX_DELAY, OnQueue, OnRetry, Pause, Prefetch,
-    QueueConfig, QueueKind, QueueName, QueueSets, Rate, RateOver, RetryDecision, SameSet, Uniqueness,
+    QueueConfig, QueueKind, QueueName, QueueSets, Rate, RateOver, RetryDecision, SameSet, SignalType,
+    Uniqueness,
 };

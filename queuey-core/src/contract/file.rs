@@ -58,6 +58,17 @@ pub(super) struct JobEntry {
     /// The payloads of earlier releases that the type reads, but no longer writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) earlier: Vec<Shape>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) signal: Option<SignalEntry>,
+}
+
+/// The values of a job's signal, in the form of its payloads.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SignalEntry {
+    pub(super) value: Shape,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) earlier: Vec<Shape>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     earlier::{outdated_part, unharmed_part},
-    file::{Format, JobEntry, KeyEntry, QueueEntry, Release, Subscription},
+    file::{Format, JobEntry, KeyEntry, QueueEntry, Release, Shape, SignalEntry, Subscription},
     json::{Json, Path},
     reader::Reader,
     reading::Reading,
@@ -56,7 +56,9 @@ pub(super) fn judge(old: &Release, new: &mut Release, readers: &Readers) -> Vec<
         flaws.extend(judge_unique(job, reader));
         flaws.extend(judge_moves(job, &new.jobs[current], new));
         let entry = new.jobs.get_mut(current).expect("each reader has an entry");
-        flaws.extend(judge_payloads(job, old.format(), entry, reader));
+        let shapes = job.earlier.iter().chain([&job.payload]);
+        flaws.extend(judge_payloads(shapes, old.format(), (&entry.payload, &mut entry.earlier), reader));
+        flaws.extend(job.signal.iter().flat_map(|old| judge_signal(old, entry.signal.as_mut(), payload)));
         keep_key(job.key.as_ref(), entry.key.as_mut());
         keep_key(job.unique.as_ref().map(|old| &old.key), entry.unique.as_mut().map(|new| &mut new.key));
         flaws.into_iter().for_each(|detail| add("job", name, detail));
@@ -114,17 +116,34 @@ fn values_of(job: Option<&JobEntry>) -> BTreeSet<(Path, Json)> {
     values
 }
 
-/// Describes the flaws in the payloads of `old`, and adds those payloads that only earlier releases write to `new`.
-fn judge_payloads(old: &JobEntry, format: Format, new: &mut JobEntry, reader: Reader) -> Vec<String> {
-    let reading = Reading::new(reader, &new.payload);
+/// Describes the flaws in the values of a signal, or its removal.
+fn judge_signal(old: &SignalEntry, new: Option<&mut SignalEntry>, job: PayloadType) -> Vec<String> {
+    let Some((new, payload)) = new.zip(job.signal()) else {
+        return vec![
+            "it no longer has a `signal`, so no worker would run its waiting jobs; keep that key".to_owned(),
+        ];
+    };
+    let reader = Reader { payload, format: Format::Current };
+    let shapes = old.earlier.iter().chain([&old.value]);
+    let flaws = judge_payloads(shapes, Format::Current, (&new.value, &mut new.earlier), reader);
+    flaws.iter().map(|flaw| format!("in its signal, {flaw}")).collect()
+}
+
+/// Describes the flaws in the `old` payloads, and adds those that only earlier releases write to `earlier`.
+fn judge_payloads<'a>(
+    old: impl Iterator<Item = &'a Shape>,
+    format: Format,
+    (new, earlier): (&Shape, &mut Vec<Shape>),
+    reader: Reader,
+) -> Vec<String> {
+    let reading = Reading::new(reader, new);
     let mut flaws = Vec::new();
-    for shape in old.earlier.iter().chain([&old.payload]) {
+    for shape in old {
         let found = reading.find_flaws(shape, format);
         let kept = if found.is_empty() { Some(shape.clone()) } else { unharmed_part(&reading, shape) };
-        let outdated =
-            kept.filter(|kept| *kept != new.payload).and_then(|kept| outdated_part(&reading, &kept));
-        let outdated = outdated.filter(|part| !new.earlier.contains(part));
-        new.earlier.extend(outdated);
+        let outdated = kept.filter(|kept| kept != new).and_then(|kept| outdated_part(&reading, &kept));
+        let outdated = outdated.filter(|part| !earlier.contains(part));
+        earlier.extend(outdated);
         flaws.extend(found);
     }
     flaws

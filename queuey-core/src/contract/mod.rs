@@ -12,7 +12,7 @@ use std::{
 };
 
 use crate::{
-    Envelope, Job, QueueConfig, QueueSet, SameSet,
+    Envelope, Job, QueueConfig, QueueSet, SameSet, Signalled,
     backend::Intake,
     control::SetNames,
     job::{NamedQueue, binding::Binding, named_queues, payload_type::PayloadType},
@@ -30,7 +30,7 @@ mod coverage;
 mod shape;
 mod judge;
 
-use file::{Format, JobEntry, QueueEntry, Release, Subscription};
+use file::{Format, JobEntry, QueueEntry, Release, SignalEntry, Subscription};
 use json::Json;
 use judge::{Break, Readers, judge, judge_log, name_changes};
 use reader::Reader;
@@ -82,6 +82,7 @@ struct KnownJob {
     queues: fn() -> Vec<NamedQueue>,
     payload: PayloadType,
     samples: Vec<Json>,
+    signal_samples: Vec<Json>,
 }
 
 impl<Q: QueueSet> Contract<Q> {
@@ -99,15 +100,31 @@ impl<Q: QueueSet> Contract<Q> {
     #[track_caller]
     pub fn sample<J: Job<Queue: SameSet<Q>>>(mut self, job: &J) -> Self {
         let envelope = Envelope::new(job).unwrap_or_else(|error| panic!("{error:?}"));
-        let known = self.jobs.entry(J::NAME).or_insert_with(|| KnownJob {
+        self.known::<J>().samples.extend(Json::parse(envelope.payload.get()));
+        self
+    }
+
+    /// Adds an example of the signal of `J`, like [`sample`](Self::sample).
+    ///
+    /// # Panics
+    ///
+    /// Panics if the signal can't be serialized.
+    #[track_caller]
+    pub fn signal_sample<J: Signalled<Queue: SameSet<Q>>>(mut self, signal: &J::Signal) -> Self {
+        let json = serde_json::to_string(signal).unwrap_or_else(|error| panic!("{error}"));
+        self.known::<J>().signal_samples.extend(Json::parse(&json));
+        self
+    }
+
+    fn known<J: Job>(&mut self) -> &mut KnownJob {
+        self.jobs.entry(J::NAME).or_insert_with(|| KnownJob {
             aliases: J::ALIASES,
             bindings: J::BINDINGS,
             queues: named_queues::<J>,
             payload: PayloadType::of::<J>(),
             samples: Vec::new(),
-        });
-        known.samples.extend(Json::parse(envelope.payload.get()));
-        self
+            signal_samples: Vec::new(),
+        })
     }
 
     /// Runs the test.
@@ -144,7 +161,10 @@ impl<Q: QueueSet> Contract<Q> {
 /// Returns the derived jobs of the queue set `set`, by name.
 fn derived_jobs(set: TypeId) -> BTreeMap<&'static str, KnownJob> {
     let known = |&JobRegistration { name, aliases, bindings, queues, payload, .. }| {
-        (name, KnownJob { aliases, bindings, queues, payload, samples: Vec::new() })
+        (
+            name,
+            KnownJob { aliases, bindings, queues, payload, samples: Vec::new(), signal_samples: Vec::new() },
+        )
     };
     JobRegistration::all(set).map(known).collect()
 }
@@ -225,8 +245,8 @@ fn describe(
     let mut gaps = String::new();
     for (name, job) in jobs {
         let reader = Reader { payload: job.payload, format };
-        match find_shape(reader, &job.samples) {
-            Ok(payload) => {
+        match find_shape(reader, &job.samples).and_then(|payload| Ok((payload, describe_signal(job)?))) {
+            Ok((payload, signal)) => {
                 let entry = JobEntry {
                     queues: (job.queues)().into_iter().map(|(queue, _)| queue.to_owned()).collect(),
                     aliases: job.aliases.iter().map(ToString::to_string).collect(),
@@ -236,6 +256,7 @@ fn describe(
                     unique: find_unique(reader, &payload.example),
                     payload,
                     earlier: Vec::new(),
+                    signal,
                 };
                 entries.insert((*name).to_owned(), entry);
             }
@@ -248,6 +269,14 @@ fn describe(
         ));
     }
     Ok(Release::new(format, queues.clone(), entries))
+}
+
+fn describe_signal(job: &KnownJob) -> Result<Option<SignalEntry>, String> {
+    let Some(payload) = job.payload.signal() else { return Ok(None) };
+    match find_shape(Reader { payload, format: Format::Current }, &job.signal_samples) {
+        Ok(value) => Ok(Some(SignalEntry { value, earlier: Vec::new() })),
+        Err(gap) => Err(format!("its signal needs a `signal_sample`: {gap}")),
+    }
 }
 
 fn describe_queue(config: QueueConfig, default_priority: u8) -> QueueEntry {

@@ -117,10 +117,12 @@ impl Envelope {
         own.map(|(key, value)| (key.as_str(), value.as_str())).chain(added).collect()
     }
 
-    /// Returns the age that `give_up_after` limits. It leaves out the time before a message became this job.
+    /// Returns the age that `give_up_after` limits. It leaves out the time before a message became this job, and before the
+    /// end of a wait for a signal.
     pub(crate) fn retry_age(&self) -> Duration {
+        let age = self.age_awake();
         let since_enqueue = Duration::from_millis(clock::now_ms().saturating_sub(self.enqueued_at_ms));
-        if self.metadata.contains_key(EXCHANGE_KEY) { self.age().min(since_enqueue) } else { self.age() }
+        if self.metadata.contains_key(EXCHANGE_KEY) { age.min(since_enqueue) } else { age }
     }
 
     pub(crate) fn mark_subscribed(&mut self, names_exchange: bool) {

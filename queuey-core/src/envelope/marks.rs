@@ -15,6 +15,7 @@ pub(crate) struct Marks<Q> {
     priority: Option<u8>,
     limit: Option<KeyLimit>,
     is_tracked: bool,
+    takes_signals: bool,
 }
 
 impl<Q: QueueSet> Marks<Q> {
@@ -28,6 +29,7 @@ impl<Q: QueueSet> Marks<Q> {
             priority: J::JOB_PRIORITY,
             limit: KeyLimit::of_job(job),
             is_tracked: J::IS_TRACKED,
+            takes_signals: J::JOB_SIGNAL.is_some(),
         }
     }
 
@@ -56,6 +58,9 @@ impl<Q: QueueSet> Marks<Q> {
             Some(limit) => limit.apply_to(&mut envelope),
             None if self.is_tracked => mark_tracked(&mut envelope),
             None => {}
+        }
+        if self.takes_signals {
+            envelope.mark_takes_signals();
         }
         Ok(envelope)
     }

@@ -16,6 +16,7 @@ mod order_key;
 mod link;
 pub(crate) mod tracked;
 pub(crate) mod key_limit;
+pub(crate) mod signals;
 mod marks;
 pub(crate) mod tags;
 pub(crate) mod attempt_errors;
@@ -86,6 +87,8 @@ pub struct Envelope {
     is_tracked: bool,
     /// True if the job has a [`key_limit`](Self::key_limit). Its field is in `unknown`.
     is_limited: bool,
+    /// True if the job's type has a signal. Its field is in `unknown`.
+    takes_signals: bool,
     /// True if a job type has written the payload, so that a worker must not drop one of its fields.
     pub(crate) has_exact_fields: bool,
     /// Fields that this version doesn't know, in their original order.
@@ -152,6 +155,7 @@ impl Envelope {
             link: None,
             is_tracked: false,
             is_limited: false,
+            takes_signals: false,
             has_exact_fields: false,
             unknown: Vec::new(),
         }

@@ -30,6 +30,7 @@ impl Envelope {
             self.job_type.drain(..PREFIX.len());
             self.is_tracked = true;
             self.read_key_limit();
+            self.read_signals();
         }
     }
 }

@@ -24,11 +24,15 @@ impl Serialize for Envelope {
         let name = &self.job_type;
         let mark = if self.is_tracked { super::tracked::PREFIX } else { "" };
         let limit = self.limit_prefix();
+        let signals = self.signals_prefix();
         match self.link {
             None if mark.is_empty() => map.serialize_entry("job_type", name)?,
-            None => map.serialize_entry("job_type", &format_args!("{mark}{limit}{name}"))?,
+            None => map.serialize_entry("job_type", &format_args!("{mark}{limit}{signals}{name}"))?,
             Some(link) => {
-                map.serialize_entry("job_type", &format_args!("{}:{mark}{limit}{name}", link.field()))?;
+                map.serialize_entry(
+                    "job_type",
+                    &format_args!("{}:{mark}{limit}{signals}{name}", link.field()),
+                )?;
             }
         }
         map.serialize_entry("queue", &self.queue)?;
@@ -172,6 +176,7 @@ impl PartialEnvelope {
             link: None,
             is_tracked: false,
             is_limited: false,
+            takes_signals: false,
             has_exact_fields: self.exact_fields.unwrap_or(false),
             unknown: self.unknown,
         };

@@ -385,6 +385,15 @@ pub enum BuildError {
         /// The problem and its fix.
         why: String,
     },
+    /// The [signal](crate::Signalled) of a job conflicts with its handler or its queue.
+    #[error("job `{job}` can't wait for a signal: {why}")]
+    #[non_exhaustive]
+    InvalidSignal {
+        /// The job's name.
+        job: &'static str,
+        /// The problem and its fix.
+        why: String,
+    },
     /// The [`Breaker`](crate::Breaker) of a handler has an invalid setting, or conflicts with its job.
     #[error("the breaker of job `{job}` can't be used: {why}")]
     #[non_exhaustive]

@@ -149,8 +149,8 @@ pub trait StoreLayer {
         None
     }
 
-    /// Is called when a worker is built that runs jobs with a [`Concurrency`](crate::Concurrency). While jobs are held,
-    /// no delivery may arrive that could report a problem. Does nothing by default.
+    /// Is called when a worker is built that runs jobs with a [`Concurrency`](crate::Concurrency) or a signal. While the
+    /// database has such jobs, no delivery may arrive that could report a problem. Does nothing by default.
     fn watch_held_jobs(&self, application: &Application, health: ProblemReporter) {
         let _ = (application, health);
     }

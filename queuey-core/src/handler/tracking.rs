@@ -40,6 +40,8 @@ pub struct Tracking {
     pub(crate) is_superseded: AtomicBool,
     pub(crate) lacks_permit: AtomicBool,
     pub(crate) may_have_run: AtomicBool,
+    is_stored: AtomicBool,
+    pub(crate) key_pause: OnceLock<(Duration, String)>,
     displaced: OnceLock<Arc<Signal>>,
     at_end: OnceLock<fn(&Tracking)>,
     ended_as: OnceLock<JobState>,
@@ -64,6 +66,8 @@ impl Tracking {
             is_superseded: AtomicBool::new(false),
             lacks_permit: AtomicBool::new(false),
             may_have_run: AtomicBool::new(false),
+            is_stored: AtomicBool::new(false),
+            key_pause: OnceLock::new(),
             displaced: OnceLock::new(),
             at_end: OnceLock::new(),
             ended_as: OnceLock::new(),
@@ -175,6 +179,21 @@ impl Tracking {
     /// so the worker defers the job instead.
     pub fn mark_superseded(&self) {
         self.is_superseded.store(true, Relaxed);
+    }
+
+    /// Returns the length and the reason of the pause that the handler wants for the [key](Self::key_limit) of its job.
+    pub fn key_pause(&self) -> Option<&(Duration, String)> {
+        self.key_pause.get()
+    }
+
+    /// Records that the database has the next message of a deferred job. The worker then only acknowledges the delivery.
+    pub fn mark_stored(&self) {
+        self.is_stored.store(true, Relaxed);
+    }
+
+    /// Returns `true` after [`mark_stored`](Self::mark_stored).
+    pub fn is_stored(&self) -> bool {
+        self.is_stored.load(Relaxed)
     }
 
     /// Shows a problem in the worker's health.

@@ -11,6 +11,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{QueueConfig, QueueSet, Rate, RetryPolicy};
 use binding::Binding;
 use concurrency::Concurrency;
+use signal_type::SignalType;
 use uniqueness::Uniqueness;
 
 pub(crate) mod arguments;
@@ -23,6 +24,8 @@ pub(crate) mod payload;
 pub(crate) mod payload_type;
 pub(crate) mod on_queue;
 pub(crate) mod priority;
+pub(crate) mod signal_type;
+pub(crate) mod signals;
 pub(crate) mod uniqueness;
 pub(crate) mod unraw;
 
@@ -123,6 +126,10 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The limit on the jobs of this type that run at once, over all workers. Such a job is tracked, whatever
     /// [`IS_TRACKED`](Self::IS_TRACKED) says. Default: `None`, no limit.
     const JOB_CONCURRENCY: Option<Concurrency> = None;
+
+    /// The type of the [signal](crate::Signalled) for which a job can wait. Such a job is tracked, whatever
+    /// [`IS_TRACKED`](Self::IS_TRACKED) says. Default: `None`.
+    const JOB_SIGNAL: Option<SignalType> = None;
 
     /// The function that returns the key of a job's [`Breaker`](crate::Breaker), such as its customer. Each key then has its own
     /// breaker, with the default settings unless the handler has others. Default: `None`, the [rate key](Self::job_rate_key).

@@ -54,6 +54,7 @@ impl<J: Job> Job for OnQueue<J> {
     const HAS_ORDER_KEY: bool = J::HAS_ORDER_KEY;
     const IS_TRACKED: bool = J::IS_TRACKED;
     const JOB_CONCURRENCY: Option<super::Concurrency> = J::JOB_CONCURRENCY;
+    const JOB_SIGNAL: Option<super::SignalType> = J::JOB_SIGNAL;
     const JOB_PRIORITY: Option<u8> = J::JOB_PRIORITY;
     const JOB_UNIQUE: Option<super::Uniqueness> = J::JOB_UNIQUE;
     const BINDINGS: &'static [super::Binding] = J::BINDINGS;

@@ -2,6 +2,8 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use serde::{Serialize, de::DeserializeOwned};
+
 use super::{Job, payload::read_payload, uniqueness::unique_key};
 use crate::payload_probes::{
     generate::{Failure, Generator},
@@ -16,6 +18,8 @@ pub(crate) struct PayloadType {
     pub(crate) priority: Option<u8>,
     pub(crate) ignored_fields: &'static [&'static str],
     pub(crate) unique: Option<super::Uniqueness>,
+    /// Returns the same functions for the job's signal, if it has one.
+    signal: Option<fn() -> PayloadType>,
     read: fn(&str) -> serde_json::Result<Reading>,
     variants: fn(serde_json::Value) -> Vec<Variants>,
 }
@@ -31,9 +35,8 @@ pub(crate) struct Reading {
 impl PayloadType {
     pub(crate) const fn of<J: Job>() -> Self {
         PayloadType {
-            generate: |generator| {
-                serde_json::to_string(&J::deserialize(generator)?).map_err(serde::de::Error::custom)
-            },
+            generate: generate_json::<J>,
+            signal: if let Some(signal) = J::JOB_SIGNAL { Some(signal.payload) } else { None },
             read: |text| {
                 let job: J = read_payload(text)?;
                 let json = serde_json::value::to_raw_value(&job)?;
@@ -46,6 +49,26 @@ impl PayloadType {
             unique: J::JOB_UNIQUE,
             variants: find_variants::<J>,
         }
+    }
+
+    pub(super) fn of_signal<S: Serialize + DeserializeOwned>() -> Self {
+        PayloadType {
+            generate: generate_json::<S>,
+            signal: None,
+            read: |text| {
+                let json = serde_json::to_string(&serde_json::from_str::<S>(text)?)?;
+                Ok(Reading { json, unique_key: None, key: None })
+            },
+            priority: None,
+            ignored_fields: &[],
+            unique: None,
+            variants: find_variants::<S>,
+        }
+    }
+
+    /// Returns the type of the job's signal, if it has one. The job's `ignores` applies to that too.
+    pub(crate) fn signal(self) -> Option<Self> {
+        Some(PayloadType { ignored_fields: self.ignored_fields, ..self.signal?() })
     }
 
     /// Returns the variants of each enum that refuses the name `?` in the payload.
@@ -62,4 +85,8 @@ impl PayloadType {
             message.rsplit_once(" at line ").map_or(&*message, |(cause, _)| cause).to_owned()
         })
     }
+}
+
+fn generate_json<T: Serialize + DeserializeOwned>(generator: Generator<'_>) -> Result<String, Failure> {
+    serde_json::to_string(&T::deserialize(generator)?).map_err(serde::de::Error::custom)
 }

@@ -9,6 +9,6 @@ pub(crate) mod queue_parts;
 
 pub use row::OutboxRow;
 pub use tables::{
-    Blocker, Erasure, FinishedJob, FollowUpStatus, HeldKey, KeyFilter, KeyMode, LimitedKey, OutboxSurvey,
-    OutboxTables, QueueRows, RowFilter, RowState, StateCounts, StoredRow, TablesReply,
+    Blocker, Erasure, FinishedJob, FollowUpStatus, HeldKey, KeyFilter, KeyMode, KeyPause, LimitedKey,
+    OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StateCounts, StoredRow, TablesReply,
 };

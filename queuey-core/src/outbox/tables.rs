@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::{
     BoxError, BoxFuture, Envelope,
-    status::{GroupStatus, JobFilter, JobPage, JobState, Status},
+    status::{GroupStatus, JobFilter, JobPage, JobState, SignalReceipt, Status, WaitStatus},
 };
 
 /// The result of a call of [`OutboxTables`]. An error comes from the database.
@@ -68,7 +68,7 @@ pub trait OutboxTables: Send + Sync + 'static {
     #[doc(hidden)]
     fn waive(&self, member: Uuid) -> TablesReply<'_, bool>;
 
-    /// Finds a key in each scope and queue set, if it holds or runs jobs, or has its own limit. Without a concurrency group,
+    /// Finds a key in each scope and queue set, if it holds or runs jobs, or has its own limit or a pause. Without a concurrency group,
     /// finds it in all groups.
     #[doc(hidden)]
     fn limited_keys<'a>(&'a self, group: Option<&'a str>, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>>;
@@ -77,6 +77,20 @@ pub trait OutboxTables: Send + Sync + 'static {
     /// `false` if the key no longer has jobs or an own limit. A key without an id is created from its names.
     #[doc(hidden)]
     fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool>;
+
+    /// Ends the [pause](LimitedKey::pause) of a key, and releases its held jobs. Returns `false` if the key wasn't paused.
+    #[doc(hidden)]
+    fn resume_key<'a>(&'a self, key: &'a LimitedKey) -> TablesReply<'a, bool>;
+
+    /// Lists the waits and the signals of a job by their names.
+    #[doc(hidden)]
+    fn waits(&self, id: Uuid) -> TablesReply<'_, Vec<WaitStatus>>;
+
+    /// Sends a signal whose value is the text `json`. Returns `None` for an unknown job, and `Ended` for one that no replay
+    /// reopens. Fails for an invalid name or value.
+    #[doc(hidden)]
+    fn signal<'a>(&'a self, id: Uuid, name: &'a str, json: &'a str)
+    -> TablesReply<'a, Option<SignalReceipt>>;
 
     /// Returns the key of a job with a concurrency, whose field `held` stays zero. `None` for any other id.
     #[doc(hidden)]
@@ -186,7 +200,7 @@ pub struct OutboxSurvey {
     /// A sentence that names the session or the replication slot whose old snapshot keeps PostgreSQL from vacuuming the
     /// tables. `None` if no snapshot does harm.
     pub old_snapshot: Option<String>,
-    /// The keys that hold the most jobs, the fullest first, and the keys that have their own limit.
+    /// The keys that hold the most jobs, the fullest first, and the keys that have their own limit or a pause.
     pub keys: Vec<LimitedKey>,
 }
 
@@ -225,6 +239,18 @@ pub struct LimitedKey {
     pub blockers: Vec<Blocker>,
     /// Number of the further jobs that have a place.
     pub more_blockers: u64,
+    /// The pause that a handler has requested, during which no job starts whatever `limit` says.
+    pub pause: Option<KeyPause>,
+}
+
+/// The pause of a [`LimitedKey`] after [`JobError::key_limited`](crate::JobError::key_limited).
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[doc(hidden)]
+pub struct KeyPause {
+    /// End of the pause, in milliseconds since the Unix epoch.
+    pub until_ms: u64,
+    /// The start of the handler's reason.
+    pub reason: String,
 }
 
 /// The numbers of rows of one queue.
@@ -243,6 +269,8 @@ pub struct QueueRows {
     pub delayed: u64,
     /// Rows that wait for a place of their key.
     pub held: u64,
+    /// Rows that wait for a signal. The survey of a relay leaves them out.
+    pub asleep: u64,
     /// Rows that wait for an operator.
     pub set_aside: u64,
     /// Time for which the oldest waiting row has been due.
@@ -257,7 +285,7 @@ impl QueueRows {
 
     /// Returns the number of all rows.
     pub fn total(&self) -> u64 {
-        self.waiting + self.delayed + self.held + self.set_aside
+        self.waiting + self.delayed + self.held + self.asleep + self.set_aside
     }
 }
 
@@ -274,6 +302,8 @@ pub enum RowState {
     SetAside,
     /// The row waits for a place of its key.
     Held,
+    /// The row waits for a signal.
+    Asleep,
 }
 
 /// Selects rows. The default selects all.
@@ -304,7 +334,7 @@ pub struct StoredRow {
     pub scope: String,
     /// State of the row.
     pub state: RowState,
-    /// Time of the next try by the database's clock. `None` if the row is set aside or held.
+    /// Time of the next try by the database's clock, or the deadline of a wait for a signal. `None` if the row is set aside or held.
     pub due: Option<SystemTime>,
     /// Number of permanent failures.
     pub tries: u64,

@@ -7,8 +7,10 @@ use serde_json::value::RawValue;
 use uuid::Uuid;
 
 mod listing;
+mod signals;
 
 pub use listing::{JobFilter, JobPage, PageToken};
+pub use signals::{SignalReceipt, WaitOutcome, WaitStatus};
 
 use crate::{
     AttemptError, BoxError, BoxFuture, Envelope, Job, envelope::tags::Cancellation,
@@ -54,7 +56,7 @@ pub trait Track: Send + Sync + 'static {
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum JobState {
-    /// The job waits for its start, or for its next run after a deferral or a requeue.
+    /// The job waits for its start, or for its next run after a deferral, a requeue or a [signal](Status::awaited_signal).
     #[default]
     Waiting,
     /// A worker runs the job.
@@ -183,6 +185,9 @@ pub struct Status<A = Box<RawValue>> {
     /// The reason of the deferral for which the job waits, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_reason: Option<String>,
+    /// The name under which the job waits for a [signal](crate::Signalled), if it does. `due_at_ms` is then the deadline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaited_signal: Option<String>,
 }
 
 impl<A> Status<A> {
@@ -207,6 +212,7 @@ impl<A> Status<A> {
             enqueued_at_ms: self.enqueued_at_ms,
             started_at_ms: self.started_at_ms,
             wait_reason: self.wait_reason,
+            awaited_signal: self.awaited_signal,
         }
     }
 }
@@ -233,6 +239,7 @@ impl<A> Default for Status<A> {
             enqueued_at_ms: None,
             started_at_ms: None,
             wait_reason: None,
+            awaited_signal: None,
         }
     }
 }

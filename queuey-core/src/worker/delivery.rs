@@ -250,5 +250,5 @@ pub(crate) fn start_latency(delivery: &dyn Delivery) -> Option<Duration> {
         return Some(Duration::from_millis(clock::now_ms().saturating_sub(wait.since_ms)));
     }
     let is_first = envelope.attempt == 1 && envelope.deferrals == 0;
-    delivery.overdue().or_else(|| is_first.then(|| envelope.age()))
+    delivery.overdue().or_else(|| is_first.then(|| envelope.age_awake()))
 }

@@ -80,10 +80,7 @@ impl Handler {
 
     /// Returns `true` if the type of the first parameter has this name.
     pub(super) fn takes(&self, name: &str) -> bool {
-        let Some(Type::Path(path)) = self.parameters().next().map(|first| ungrouped(&first.ty)) else {
-            return false;
-        };
-        path.path.segments.last().is_some_and(|last| last.ident == name)
+        self.parameters().next().is_some_and(|first| is_named(&first.ty, name))
     }
 
     /// Rejects references, `impl Trait` and `#[cfg]` in parameters.
@@ -122,6 +119,11 @@ impl Handler {
             errors.push_if(find_keyword("impl", output.to_token_stream()), EXPECTED);
         }
     }
+}
+
+/// Returns `true` if the last part of the type's path is `name`.
+pub(super) fn is_named(ty: &Type, name: &str) -> bool {
+    matches!(ungrouped(ty), Type::Path(path) if path.path.segments.last().is_some_and(|last| last.ident == name))
 }
 
 /// Returns `true` if the type is named `JobContext` or `State<…>`.

@@ -9,7 +9,7 @@ use syn::{PatType, ReturnType, ext::IdentExt, spanned::Spanned};
 
 use crate::paths::{RuntimePath, generated_span};
 
-use super::parse::Handler;
+use super::{check::is_named, parse::Handler};
 
 impl Handler {
     /// Generates the `inventory` registration of the handler, without the function itself.
@@ -59,11 +59,19 @@ impl Handler {
             None if self.takes("JobBatch") => quote_spanned!(job=> .handler_without_batch),
             None => quote_spanned!(job=> .handler),
         };
+        let signals = self.parameters().skip(1).zip(&args).filter(|(it, _)| is_named(&it.ty, "Signals"));
+        let checks = signals.map(|(parameter, arg)| {
+            let span = type_span(parameter);
+            let rt = rt.with_span(span);
+            let arg = Ident::new(&arg.to_string(), arg.span().located_at(span));
+            quote_spanned!(span=> #rt::assert_own_signals(&#job_arg, &#arg);)
+        });
         quote! {
             |#wanted| {
                 #(#extractors)*
                 #wanted #options #handler(#size move |#job_arg, #ctx| {
                     #(let #args = #args.get(&#ctx);)*
+                    #(#checks)*
                     #run
                 })
             }

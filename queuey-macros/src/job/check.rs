@@ -27,6 +27,7 @@ impl Job<'_> {
         }
         self.check_field("breaker_by", &self.breaker_by, errors);
         self.check_concurrency(errors);
+        self.check_signal(errors);
         self.check_unique(errors);
         errors.push_if(
             self.priority.span_if(|priority| priority.is_above(0) && !self.key.is_absent()),
@@ -86,6 +87,21 @@ impl Job<'_> {
                  them: add `concurrency_group = \"…\"`, with the name under which it first had its limit",
             );
         }
+    }
+
+    /// Reports the keys that conflict with `signal`.
+    fn check_signal(&self, errors: &mut Errors) {
+        if self.signal.is_absent() {
+            return;
+        }
+        errors.push_if(
+            self.key.key_span(),
+            "a job that waits for a `signal` would lose its place in the order: leave out `key`",
+        );
+        errors.push_if(
+            self.tracked.span_if(|is_tracked| !is_tracked),
+            "a job with `signal` is always tracked: leave out `tracked`",
+        );
     }
 
     /// Reports the key that needs `unique`, and the ways to enqueue that can't take a unique key.

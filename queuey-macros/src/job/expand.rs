@@ -27,6 +27,9 @@ impl Job<'_> {
         let rules = self.expand_rules(rt);
         let question = self.expand_answer(rt);
         let tracked = self.is_tracked().then(|| quote!(const IS_TRACKED: #rt::bool = true;));
+        let signal = self.signal.value().map(|signal| {
+            quote!(const JOB_SIGNAL: #rt::Option<#rt::SignalType> = #rt::Option::Some(#rt::SignalType::of::<#signal>());)
+        });
         let queue = self.queue.value().map(|queue| queue.expand());
         let choice = self.queue.value().and_then(|queue| queue.expand_choice(self.item, rt));
         let aliases = self.aliases.value().map(|aliases| {
@@ -59,6 +62,7 @@ impl Job<'_> {
                 #aliases
                 #ignores
                 #tracked
+                #signal
                 #bindings
                 #options
                 #keys
@@ -76,7 +80,7 @@ impl Job<'_> {
         }
     }
 
-    /// Generates the impls of `Question` and `Tracked`, if the job has their keys.
+    /// Generates the impls of `Question`, `Tracked` and `Signalled`, if the job has their keys.
     fn expand_answer(&self, rt: &RuntimePath) -> TokenStream {
         let ident = generated_ident(&self.item.ident);
         let where_clause = &self.item.generics.where_clause;
@@ -89,16 +93,25 @@ impl Job<'_> {
             traits.push(quote!(Tracked));
         }
         let answer = answer.cloned().unwrap_or_else(|| quote!(()));
-        quote! {#(
-            #[automatically_derived]
-            impl #rt::#traits for #ident #where_clause {
-                type Answer = #answer;
-            }
-        )*}
+        let signal = self.signal.value().into_iter();
+        quote! {
+            #(
+                #[automatically_derived]
+                impl #rt::#traits for #ident #where_clause {
+                    type Answer = #answer;
+                }
+            )*
+            #(
+                #[automatically_derived]
+                impl #rt::Signalled for #ident #where_clause {
+                    type Signal = #signal;
+                }
+            )*
+        }
     }
 
     fn is_tracked(&self) -> bool {
-        self.tracked.value() == Some(&true) || !self.concurrency.is_absent()
+        self.tracked.value() == Some(&true) || !self.concurrency.is_absent() || !self.signal.is_absent()
     }
 
     /// Generates the items of `Job` for `concurrency`, if the job has that key.

@@ -90,12 +90,14 @@ async fn migrate_tables(pool: &Pool) -> Result<()> {
     migration.run_updates(&migration.scripts.v4).await?;
     migration.restore_records(&[4]).await?;
     migration.run_updates(&[(Version::V5, migration.scripts.v5)]).await?;
-    migration.restore_records(&[5]).await
+    migration.restore_records(&[5]).await?;
+    migration.run_updates(&migration.scripts.v6).await?;
+    migration.restore_records(&[6]).await
 }
 
 /// Fails unless the tables have the newest version.
 pub(crate) async fn require_newest(tx: &mut Transaction<'_>) -> Result<()> {
-    if Version::V5.is_present(tx).await? { Ok(()) } else { Err(Error::NotMigrated) }
+    if Version::V6.is_present(tx).await? { Ok(()) } else { Err(Error::NotMigrated) }
 }
 
 /// The migration of one set of tables.
@@ -229,6 +231,7 @@ struct Scripts {
     v3: &'static str,
     v4: Vec<(Version, &'static str)>,
     v5: &'static str,
+    v6: Vec<(Version, &'static str)>,
 }
 
 impl Scripts {
@@ -246,6 +249,7 @@ impl Scripts {
                 v3: Schema::postgres_v3(),
                 v4: vec![(Version::V4, Schema::postgres_v4())],
                 v5: Schema::postgres_v5(),
+                v6: vec![(Version::V6, Schema::postgres_v6())],
             },
             Dialect::MySql => Scripts {
                 v1: Schema::mysql(),
@@ -259,6 +263,10 @@ impl Scripts {
                     (Version::V4, include_str!("schema/mysql_4_tags.sql")),
                 ],
                 v5: Schema::mysql_v5(),
+                v6: vec![
+                    (Version::V6Limits, include_str!("schema/mysql_6_limits.sql")),
+                    (Version::V6, include_str!("schema/mysql_6_signals.sql")),
+                ],
             },
             Dialect::Sqlite => Scripts {
                 v1: Schema::sqlite(),
@@ -266,6 +274,7 @@ impl Scripts {
                 v3: Schema::sqlite_v3(),
                 v4: vec![(Version::V4, Schema::sqlite_v4())],
                 v5: Schema::sqlite_v5(),
+                v6: vec![(Version::V6, Schema::sqlite_v6())],
             },
         }
     }

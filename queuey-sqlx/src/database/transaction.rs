@@ -88,10 +88,15 @@ impl<'a> Transaction<'a> {
         }
     }
 
+    /// Changes the time for which a write waits for a locked row.
+    pub(crate) async fn set_wait(&mut self, wait: LockWait) -> Result<()> {
+        self.script(&self.dialect.set_wait(wait)).await
+    }
+
     /// Changes the wait of a write that has begun with the minimal one. Any other transaction keeps its wait.
     pub(crate) async fn set_wait_of_retry(&mut self, wait: LockWait) -> Result<()> {
         let is_retry = matches!(&self.link, Link::Own(own) if own.mode == Mode::Write(LockWait::Minimal));
-        if is_retry { self.script(&self.dialect.set_wait(wait)).await } else { Ok(()) }
+        if is_retry { self.set_wait(wait).await } else { Ok(()) }
     }
 
     /// Awaits work outside the database, and meanwhile keeps the locks of a scan. The next statement reports a lost connection.
@@ -155,7 +160,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Returns `false` for a transaction of the application.
-    pub(super) fn is_own(&self) -> bool {
+    pub(crate) fn is_own(&self) -> bool {
         matches!(self.link, Link::Own(_))
     }
 

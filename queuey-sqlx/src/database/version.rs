@@ -20,6 +20,10 @@ pub(super) enum Version {
     V4,
     /// The table of leaders exists beside the outbox, and this user may read it.
     V5,
+    /// The first part of version 6: limits have their pauses.
+    V6Limits,
+    /// The table of signals exists beside the outbox, and this user may read it.
+    V6,
 }
 
 impl Version {
@@ -40,17 +44,20 @@ impl Version {
             Version::V4Jobs => ("queuey_jobs", "successor"),
             Version::V4 => ("queuey_tags, queuey_limits", "tag"),
             Version::V5 => ("queuey_leaders", "relay"),
+            Version::V6Limits => ("queuey_limits", "paused_until"),
+            Version::V6 => ("queuey_signals", "outcome"),
         };
         // On PostgreSQL, a failed statement would abort the transaction.
         match (dialect, self) {
             (Dialect::Postgres, Version::V4) => "has_table_privilege(to_regclass('queuey_tags'), 'select') \
                  and has_table_privilege(to_regclass('queuey_limits'), 'select')"
                 .to_owned(),
-            // The search path of a tenant may lead to the leaders of another set of tables.
-            (Dialect::Postgres, Version::V5) => "exists (select from pg_class leaders join pg_class outbox using (relnamespace) \
-                 where leaders.oid = to_regclass('queuey_leaders') and outbox.oid = to_regclass('queuey_outbox') \
-                 and has_table_privilege(leaders.oid, 'select'))"
-                .to_owned(),
+            // The search path of a tenant may lead to the table of another set.
+            (Dialect::Postgres, Version::V5 | Version::V6) => format!(
+                "exists (select from pg_class own join pg_class outbox using (relnamespace) \
+                 where own.oid = to_regclass('{table}') and outbox.oid = to_regclass('queuey_outbox') \
+                 and has_table_privilege(own.oid, 'select'))"
+            ),
             (Dialect::Postgres, _) => format!(
                 "exists (select from pg_attribute where attrelid = to_regclass('{table}') and attname = '{column}')"
             ),
@@ -61,9 +68,13 @@ impl Version {
     /// Returns `true` if this failure of the probe means that the version is missing.
     fn is_refuted_by(self, failure: Failure) -> bool {
         match self {
-            Version::V2Outbox | Version::V2 | Version::V4Jobs => failure == Failure::MissingColumn,
+            Version::V2Outbox | Version::V2 | Version::V4Jobs | Version::V6Limits => {
+                failure == Failure::MissingColumn
+            }
             Version::V3 => failure == Failure::MissingTable,
-            Version::V4 | Version::V5 => matches!(failure, Failure::MissingTable | Failure::Denied),
+            Version::V4 | Version::V5 | Version::V6 => {
+                matches!(failure, Failure::MissingTable | Failure::Denied)
+            }
         }
     }
 }

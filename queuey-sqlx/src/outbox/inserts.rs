@@ -101,7 +101,7 @@ impl<Q: QueueSet> Outbox<Q> {
     }
 
     /// Counts an insert, and returns `true` if a relay of this process polls for it.
-    fn is_polled(&self, delay: Duration) -> bool {
+    pub(super) fn is_polled(&self, delay: Duration) -> bool {
         self.has_enqueued.store(true, Relaxed);
         self.stream.as_ref().is_some_and(|stream| stream.join(delay))
     }

@@ -9,10 +9,11 @@ use std::{
 
 use any_jobs::AnyJobs;
 use queuey_core::{
-    BoxError, Chain, EnqueueOptions, NewJob, QueueSet,
+    BoxError, Chain, EnqueueOptions, NewJob, QueueSet, Signalled,
     events::Event,
     outbox::OutboxRow,
     propagator::Propagator,
+    status::SignalReceipt,
     store::SCOPE_METADATA,
     store::{Hooks, LayerRequirement},
 };
@@ -21,8 +22,11 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::Transaction,
-    feature::unique::{cancelled::OwnCancellations, options::UniqueJob},
-    table::outbox::selection::EVENT_LABEL,
+    feature::{
+        signals::Address,
+        unique::{cancelled::OwnCancellations, options::UniqueJob},
+    },
+    table::outbox::{notify_relays, selection::EVENT_LABEL},
 };
 
 pub(crate) mod relay;
@@ -155,6 +159,22 @@ impl<Q: QueueSet> Outbox<Q> {
         }
         let id = envelope.job_id;
         self.insert(tx, vec![envelope], delay).await.map(|()| id)
+    }
+
+    pub(crate) async fn signal<J: Signalled>(
+        &self,
+        tx: &mut Transaction<'_>,
+        id: Uuid,
+        name: &str,
+        value: &J::Signal,
+    ) -> Result<SignalReceipt> {
+        let json = serde_json::to_string(value)?;
+        serde_json::from_str::<J::Signal>(&json)?;
+        let receipt = Address::of_type::<J>(id, &self.scope, name)?.send(tx, &json).await?;
+        if receipt != SignalReceipt::Kept && !self.is_polled(Duration::ZERO) {
+            notify_relays(tx).await?;
+        }
+        Ok(receipt)
     }
 
     pub(crate) async fn add_chain(&self, tx: &mut Transaction<'_>, chain: Chain<Q>) -> Result<Vec<Uuid>> {

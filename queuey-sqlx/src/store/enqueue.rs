@@ -156,7 +156,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         self.finish_enqueue(tx, result).await
     }
 
-    async fn begin_enqueue(&self, wait: LockWait) -> Result<Transaction<'_>> {
+    pub(super) async fn begin_enqueue(&self, wait: LockWait) -> Result<Transaction<'_>> {
         let pool = &self.tracker.statuses.pool;
         let was_exhausted = pool.is_exhausted();
         match Transaction::begin(pool, Mode::Enqueue(wait)).await {
@@ -166,7 +166,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     }
 
     /// Ends the transaction, and wakes the store's relay unless the database does.
-    async fn finish_enqueue<T>(&self, tx: Transaction<'_>, result: Result<T>) -> Result<T> {
+    pub(super) async fn finish_enqueue<T>(&self, tx: Transaction<'_>, result: Result<T>) -> Result<T> {
         let added = tx.finish(result).await?;
         if let Some(stream) = &self.outbox.stream {
             stream.on_commit();

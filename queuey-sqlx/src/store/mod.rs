@@ -35,6 +35,7 @@ use crate::{
 mod enqueue;
 mod enqueued;
 mod jobs;
+mod signals;
 mod on_connection;
 mod run;
 mod run_all;

@@ -2,7 +2,10 @@
 
 use std::{fmt, mem, slice, sync::atomic::Ordering::Relaxed, time::Duration};
 
-use queuey_core::{Chain, EnqueueOptions, Job, JobContext, MemoryBackend, QueueSet, SameSet, events::Event};
+use queuey_core::{
+    Chain, EnqueueOptions, Job, JobContext, MemoryBackend, QueueSet, SameSet, Signalled, events::Event,
+    status::SignalReceipt,
+};
 use serde::Serialize;
 use tracing::warn;
 use uuid::Uuid;
@@ -199,6 +202,26 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
             tx.end_savepoint(added).await
         };
         let result = adding.await;
+        self.end(result).await
+    }
+
+    /// Sends a signal to the job's wait with this name, and returns whether it has counted. The job continues after the commit.
+    ///
+    /// The first outcome under a name stands, and a signal may precede its wait. The call reads no status, so it
+    /// [keeps](SignalReceipt::Kept) the signal of an unknown job for a week. Until the transaction ends, the wait's deadline doesn't
+    /// apply, and another signal under this name waits.
+    ///
+    /// # Errors
+    ///
+    /// See [`OnConnection`]. Also [`Error::SignalTooLarge`], [`Error::InvalidWaitName`], and [`Error::Json`] for a value that its own
+    /// type can't read. Nothing is written then.
+    pub async fn signal<J: Signalled<Queue: SameSet<Q>>>(
+        &mut self,
+        id: Uuid,
+        name: &str,
+        value: &J::Signal,
+    ) -> Result<SignalReceipt> {
+        let result = self.store.outbox.signal::<J>(&mut self.join_or_begin().await?, id, name, value).await;
         self.end(result).await
     }
 

@@ -28,7 +28,8 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// committed jobs.
     ///
     /// Whenever no job is due, the call skips to the next one, so delays, retries and debounces keep their order. The skipped
-    /// time doesn't count towards a job's age, and rates take their real time. The jobs of a paused key stay held.
+    /// time doesn't count towards a job's age, and rates take their real time. The jobs of a paused key stay held. A job that waits
+    /// for a signal sleeps until you [send one](Self::signal) or [pass its deadline](Self::pass_deadline).
     /// [`JobError::rate_limited`] and [`JobError::key_limited`] defer only their own job.
     ///
     /// The call publishes the outbox by itself, and [stops](Self::stop) the store's relay. Open a database in memory

@@ -15,5 +15,6 @@ pub(crate) mod tags;
 pub(crate) mod cursors;
 pub(crate) mod limits;
 pub(crate) mod jobs;
+pub(crate) mod signals;
 pub(crate) mod groups;
 pub(crate) mod due_work;

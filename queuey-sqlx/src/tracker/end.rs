@@ -33,7 +33,19 @@ impl<DB: Database> Tracker<DB> {
         let run = settling.tracking.and_then(Tracking::run::<Run>);
         let ended_as = ended_before(settling, run.as_deref());
 
-        // 2. Record the outcome, and free the job's unique key and its place.
+        // 2. Take a job off the broker that waits for a signal, or for the end of its key's pause.
+        if let (Some(run), Some(tracking)) = (&run, settling.tracking)
+            && !matches!(settling.outcome, JobOutcome::Succeeded)
+        {
+            if Box::pin(self.fall_asleep(settling, run)).await? {
+                tracking.mark_stored();
+                run.lease.end();
+                return Ok(());
+            }
+            Box::pin(self.pause_key_of(settling, run)).await?;
+        }
+
+        // 3. Record the outcome, and free the job's unique key and its place.
         let verdict = match ended_as {
             None => self.record_outcome(settling, run.as_deref()).await?,
             Some(_) => {
@@ -42,7 +54,7 @@ impl<DB: Database> Tracker<DB> {
             }
         };
 
-        // 3. Pass the outcome on to the later jobs of the chain, unless another run or copy decides about them.
+        // 4. Pass the outcome on to the later jobs of the chain, unless another run or copy decides about them.
         match verdict {
             Some(EndVerdict::Superseded) => {
                 if let Some(tracking) = settling.tracking {
@@ -54,7 +66,7 @@ impl<DB: Database> Tracker<DB> {
             None => self.record_later_jobs(settling).await?,
         }
 
-        // 4. Stop renewing the lease.
+        // 5. Stop renewing the lease.
         if let Some(run) = run {
             run.lease.end();
         }

@@ -1,9 +1,9 @@
-//! The limited jobs that a worker can't start.
+//! The limited jobs that a worker can't start, and those that have paused their key.
 
 use std::sync::Arc;
 
 use queuey_core::{
-    BoxFuture, Envelope, JobError, JobResult,
+    BoxFuture, Envelope, JobError, JobResult, Settlement, Settling,
     store::{Application, Tracking, lock_of_unstarted_run, mark_started, read_envelope},
 };
 use tokio::time::timeout;
@@ -14,7 +14,7 @@ use crate::{
     Result,
     database::{Database, Mode, transact},
     feature::{
-        concurrency::schedules::ScheduledRun,
+        concurrency::{schedules::ScheduledRun, upkeep::pause_key},
         status::{
             change::{Change, HeldJob, Start, Wish, imported_at},
             identity::Identity,
@@ -26,6 +26,7 @@ use crate::{
     table::key_id::Rank,
     tracker::{
         Tracker,
+        run::Run,
         start::{HoldCause, Starter},
     },
 };
@@ -60,6 +61,34 @@ impl<DB: Database> Tracker<DB> {
                 _ => true,
             }
         }))
+    }
+
+    /// Pauses the key of a run that has asked for that, and holds its deferred job at the front. The run keeps its place
+    /// meanwhile, so no other job takes that.
+    pub(super) async fn pause_key_of(&self, settling: &Settling<'_>, run: &Run) -> Result<(), String> {
+        let Some(tracking) = settling.tracking.filter(|tracking| !tracking.is_stored()) else {
+            return Ok(());
+        };
+        let (Some((delay, reason)), Some(limited)) = (tracking.key_pause(), &run.job.limit) else {
+            return Ok(());
+        };
+        // As for a deferral, zero stands for the shortest delay.
+        let delay = if delay.is_zero() { MAX_PAUSE } else { *delay };
+        pause_key(&self.statuses.pool, &limited.key, delay, reason)
+            .await
+            .map_err(|error| error.to_string())?;
+
+        let Settlement::Defer { next, .. } = settling.settlement else { return Ok(()) };
+        let mut message = next.clone();
+        run.queue.clone_into(&mut message.queue);
+        limited.key.limit.apply_to(&mut message);
+        let change =
+            Change::Hold(Arc::new(HeldJob { rank: Some(Rank::of(&message, Some(0))), job: message }));
+        let request = StatusRequest::of_job(run.job.clone(), change);
+        if self.batches.request(request).await? == Some(Verdict::Held) {
+            tracking.mark_stored();
+        }
+        Ok(())
     }
 }
 

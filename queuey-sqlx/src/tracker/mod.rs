@@ -8,7 +8,10 @@ use queuey_core::{
     store::{Cancellation, KeyLimit, QueueNames},
 };
 use serde::de::DeserializeOwned;
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep},
+};
 use uuid::Uuid;
 
 use crate::{
@@ -32,17 +35,20 @@ use crate::{
 
 mod run;
 mod progress;
+mod signals;
 mod answers;
 mod outcome;
 mod watch;
 mod start;
 mod hold;
+mod sleep;
 mod end;
 mod layer;
 pub(crate) mod group;
 
 pub use answers::Answers;
 pub use progress::Progress;
+pub use signals::Signals;
 
 const DEFAULT_LEASE: Duration = Duration::from_secs(30);
 const MIN_LEASE: Duration = Duration::from_millis(100);
@@ -53,6 +59,9 @@ const MAX_POLL_PAUSE: Duration = Duration::from_millis(500);
 
 /// Longest pause before the requeue of a job that can't start.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// Number of jobs that fall asleep at once. Each takes a connection, which a burst must leave to the application.
+const MAX_SLEEPERS: usize = 2;
 
 /// Stores and reads the statuses of [tracked](Tracked) jobs and of [groups](crate::Group). Cheap to clone.
 ///
@@ -94,6 +103,7 @@ pub struct Tracker<DB: Database> {
     lease: Duration,
     is_exclusive: bool,
     cancelled: Pending,
+    sleepers: Arc<Semaphore>,
     pub(crate) own_cancellations: OwnCancellations,
     pub(crate) releaser: Releaser,
     database: PhantomData<fn() -> DB>,
@@ -114,6 +124,7 @@ impl<DB: Database> Tracker<DB> {
             lease: DEFAULT_LEASE,
             is_exclusive: false,
             cancelled: Pending::default(),
+            sleepers: Arc::new(Semaphore::new(MAX_SLEEPERS)),
             own_cancellations: OwnCancellations::default(),
             releaser: Releaser::new(pool),
             database: PhantomData,
@@ -160,7 +171,7 @@ impl<DB: Database> Tracker<DB> {
     /// Cover the time in which users ask for a result, and in which a duplicate can arrive. Each job keeps a row for
     /// that long, so 100,000 jobs a day need 700,000 rows by default.
     ///
-    /// A dead job with a cursor, and a group with a dead member, lose only their errors then. They stay for 400 days, so that a
+    /// A dead job with a cursor or a signal, and a group with a dead member, lose only their errors then. They stay for 400 days, so that a
     /// replay can continue.
     ///
     /// Within this time, the duplicate of a succeeded job repeats the stored answer and continues its chain, without a

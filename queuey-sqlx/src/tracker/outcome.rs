@@ -64,6 +64,10 @@ pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Opti
         // The transaction for which a postponed job waits may have locked the status too.
         (JobOutcome::Requeued, _) if by.is_none() => return None,
         (_, Settlement::Retry { delay, .. }) => wait(delay, Some((attempt, (*reason).to_owned())), None),
+        // The job is held, and starts as soon as its key is resumed.
+        (_, Settlement::Defer { next, .. }) if tracking.is_stored() => {
+            wait(&Duration::ZERO, None, next.deferral_reason())
+        }
         (_, Settlement::Defer { delay, next }) => wait(delay, None, next.deferral_reason()),
         _ if by.is_some() => wait(&Duration::ZERO, None, None),
         _ => return None,

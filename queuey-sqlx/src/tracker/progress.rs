@@ -13,8 +13,9 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{
     Error, Result,
     database::{Mode, Transaction, failure::Failure, transact},
+    feature::signals::MAX_JSON_BYTES,
     table::{cursors, cursors::RunId},
-    tracker::run::{Certainty, FailedSave, MAX_JSON_BYTES, Run, RunState},
+    tracker::run::{Certainty, FailedSave, Run, RunState},
 };
 
 /// The progress and the cursor of a running [tracked](queuey_core::status::Tracked) job. Cheap to clone.
@@ -57,7 +58,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Maximum size of the JSON of a cursor or an answer.
+    /// Maximum size of the JSON of a cursor, an answer or a signal.
     pub const MAX_BYTES: usize = MAX_JSON_BYTES;
 
     /// Returns the progress of a running job. It stores nothing unless a tracker runs the job.

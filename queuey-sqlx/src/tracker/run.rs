@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use queuey_core::{
     JobContext, JobError, JobErrorKind, JobResult,
     status::Fraction,
-    store::{Tracking, changed_next_job, sql_millis as millis, tracking},
+    store::{Tracking, changed_next_job, postponed, sql_millis as millis, tracking},
 };
 use tokio::sync::Notify;
 use tracing::warn;
@@ -20,17 +20,17 @@ use crate::{
         lease::Lease,
         transact,
     },
-    feature::status::{
-        change::{Change, Reporter},
-        identity::Identity,
-        request::{StatusRequest, Target},
-        verdict::Verdict,
+    feature::{
+        signals::MAX_JSON_BYTES,
+        status::{
+            change::{Change, Reporter},
+            identity::Identity,
+            request::{StatusRequest, Target},
+            verdict::Verdict,
+        },
     },
     table::{cursors, cursors::RunId, jobs::job_row::Successor},
 };
-
-/// Maximum size of the JSON of a cursor or an answer.
-pub(super) const MAX_JSON_BYTES: usize = 64 * 1024;
 
 /// One run of a job. It keeps its lease until it is dropped or has reported its outcome.
 pub(super) struct Run {
@@ -38,6 +38,8 @@ pub(super) struct Run {
     pub(super) batches: Arc<Batcher<StatusRequest>>,
     pub(super) job: Arc<Identity>,
     pub(super) id: RunId,
+    /// The queue that has delivered the job.
+    pub(super) queue: &'static str,
     pub(super) lease: Lease,
     /// The time that each renewal stores. A run that excludes redeliveries may renew more often than this needs.
     pub(super) stored_lease: Duration,
@@ -59,6 +61,15 @@ pub(super) struct RunState {
     reported: Option<Fraction>,
     /// `None` unless the last save of a cursor has failed.
     pub(super) failed_save: Option<FailedSave>,
+    /// The waits that had no outcome. Once the run is judged, only that whose error the handler has returned.
+    pub(super) waits: Vec<OpenWait>,
+}
+
+/// A wait for a signal.
+#[derive(Clone)]
+pub(super) struct OpenWait {
+    pub(super) name: String,
+    pub(super) timeout: Duration,
 }
 
 /// The knowledge whether the cursor in memory is the stored one. The tracker doesn't see a handler's commits.
@@ -106,7 +117,17 @@ impl Run {
 
     /// Returns the result of the run, which its cursor may overrule. Fails if the job must wait for the database.
     pub(super) async fn judge(&self, ctx: &JobContext, result: JobResult) -> Result<JobResult, String> {
-        if result.as_ref().is_err_and(|error| error.kind() != JobErrorKind::Retryable) {
+        let kind = result.as_ref().err().map(JobError::kind);
+        let has_wait = {
+            let waits = &mut self.state.lock().waits;
+            waits.retain(|wait| kind == Some(JobErrorKind::Deferred(wait.timeout)));
+            !waits.is_empty()
+        };
+        if has_wait {
+            // The delay applies only if the job can't fall asleep, and so must look at its wait again.
+            return Ok(Err(postponed(MAX_PAUSE, "it waits for a signal")));
+        }
+        if kind.is_some_and(|kind| kind != JobErrorKind::Retryable) {
             return Ok(result);
         }
         if self.is_misled(&result).await.map_err(|error| error.to_string())? {

@@ -203,6 +203,7 @@ impl<DB: Database> Starter<'_, DB> {
             batches: batches.clone(),
             job,
             id,
+            queue: self.ctx.queue,
             lease,
             stored_lease: self.tracker.lease,
             is_repeat,

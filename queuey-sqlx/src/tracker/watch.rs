@@ -1,4 +1,4 @@
-//! A worker's watch over the held jobs. Only a relay publishes them, so a program without one would stall in silence.
+//! A worker's watch over the held and the sleeping jobs. Only a relay publishes them, so a program without one would stall in silence.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use tracing::warn;
 
 use crate::{
     database::{Mode, Pool, transact},
-    feature::concurrency::upkeep::check_keys,
-    table::outbox::held,
+    feature::{concurrency::upkeep::check_keys, signals::check_waits},
+    table::{due_work, outbox::held},
 };
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -20,7 +20,7 @@ const SEARCH_PAUSE: Duration = Duration::from_secs(10);
 /// Number of further checks that must find the same late row. The rows of a long transaction are late at its commit.
 const MIN_CHECKS: u64 = 2;
 
-const NO_RELAY: &str = "jobs with a `concurrency` wait in the outbox, and no relay publishes them: run a relay with \
+const NO_RELAY: &str = "jobs with a `concurrency` or a `signal` wait in the outbox, and no relay publishes them: run a relay with \
     this worker's scope, or check the health of the one that runs";
 
 /// Runs until the worker is gone.
@@ -33,8 +33,10 @@ pub(super) async fn watch(pool: Pool, scope: String, health: ProblemReporter) {
         if health.is_closed() || pool.is_closed() {
             return;
         }
-        // A relay checks the keys less often, and an earlier version never. The jobs themselves report an outage.
-        while check_keys(&pool).await.unwrap_or(false) {}
+        // A relay checks less often, and an earlier version never. The jobs themselves report an outage.
+        if transact!(&pool, Mode::Check, |tx| due_work::is_awaited(tx).await).await.unwrap_or(false) {
+            while check_keys(&pool).await.unwrap_or(false) | check_waits(&pool).await.unwrap_or(false) {}
+        }
         let began = Instant::now();
         if began < next_search {
             continue;

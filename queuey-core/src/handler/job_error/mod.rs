@@ -64,7 +64,7 @@ pub enum JobErrorKind {
     Discard,
     /// Requeue the job immediately, without using up an attempt.
     Requeue,
-    /// Defer the job by this delay and pause its rate key. See [`JobError::key_limited`].
+    /// Defer the job by this delay and pause its key. See [`JobError::key_limited`].
     KeyLimited(Duration),
 }
 
@@ -143,11 +143,17 @@ impl JobError {
         Self::with_source(JobErrorKind::RateLimited(delay), why.into())
     }
 
-    /// Defers the job and pauses its rate key. Use it when one host or customer reports a rate limit.
+    /// Defers the job and pauses its key. Use it when one host or customer reports a rate limit.
     ///
-    /// The job is [`deferred`](Self::deferred) by `delay`. For that time, capped at a day, no worker gets a permit
-    /// for a job of this type with the same `rate_by` value. Those jobs wait on the broker, and use up no
-    /// `max_deferrals`. Without `rate_by`, the whole job type pauses. Without a `rate`, it pauses only in this worker.
+    /// The job is [`deferred`](Self::deferred) by `delay`. The other jobs of its key wait that long too, and use up no
+    /// `max_deferrals`. The first row that fits the job's type applies:
+    ///
+    /// | the type has | the pause covers | in |
+    /// |---|---|---|
+    /// | a `rate` | the jobs of the type with the same `rate_by` value, for at most a day | all workers |
+    /// | `concurrency_by` | the jobs of the concurrency group with the same key, which wait in the database | all workers |
+    /// | `breaker_by` | the jobs of the type with the same key, for at most a day | this worker |
+    /// | none of these | all jobs of the type, for at most a day | this worker |
     ///
     /// ```
     /// use std::time::Duration;

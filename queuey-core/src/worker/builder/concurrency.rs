@@ -23,9 +23,9 @@ pub(super) fn check_concurrency(registry: &Registry, set: TypeId, errors: &mut V
     }
 }
 
-/// Lets the stores watch the held jobs, if a job type has a limit.
+/// Lets the stores watch the held jobs, if a job type has a limit or a signal.
 pub(super) fn watch_held_jobs(settings: &Settings) {
-    if settings.registry.iter().all(|handler| handler.job_concurrency.is_none()) {
+    if settings.registry.iter().all(|handler| handler.job_concurrency.is_none() && !handler.takes_signals) {
         return;
     }
     for store in settings.layers.iter().filter_map(|layer| layer.store()) {

@@ -20,6 +20,7 @@ mod warnings;
 mod bounds;
 mod batches;
 mod concurrency;
+mod signals;
 mod breakers;
 mod layers;
 mod logs;

@@ -36,6 +36,7 @@ use crate::{
             prefetches::{apply_overrides, resolve_auto, resolve_slots},
             prepare::prepare_broker,
             priorities::check_priorities,
+            signals::check_signals,
             sources::{collect_sources, prepare_sources},
             warnings::{warn_of_low_limits, warn_of_risky_settings, warn_of_timeouts},
         },
@@ -209,6 +210,7 @@ impl WorkerOptions {
         check_nonzero_limits(registry, self.concurrency, self.job_timeout, &mut errors);
         check_batches(queues, registry, &mut errors);
         check_concurrency(registry, set.id, &mut errors);
+        check_signals(registry, &mut errors);
         check_breakers(registry, set.id, &mut errors);
         errors.extend(duplicate_classifiers());
         if let Some(error) = check_heartbeat_file(self.heartbeat_file.clone()).await {

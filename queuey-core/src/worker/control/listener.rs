@@ -263,6 +263,7 @@ impl ControlListener<'_> {
                     info!(queue, job_type = pause.job_type, "an operator has resumed a rate key");
                     state.key_pauses.resume(&pause);
                     state.breakers.close(&pause);
+                    self.control.states.iter().for_each(|state| state.local_pauses.resume(&pause));
                 }
             }
             Event::Asked(..) => {}

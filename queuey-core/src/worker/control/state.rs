@@ -106,8 +106,12 @@ impl Control {
                 paused: paused.remove(queue.name),
                 has_returned_jobs: Some(findings.returned.contains(&index)),
                 shards: queue.config.shards,
-                paused_keys: [self.states[index].key_pauses.list(), self.states[index].breakers.list()]
-                    .concat(),
+                paused_keys: [
+                    self.states[index].key_pauses.list(),
+                    self.states[index].local_pauses.list(),
+                    self.states[index].breakers.list(),
+                ]
+                .concat(),
                 activity: Some(self.states[index].activity.lock().report(clock::now_ms())),
             };
             (queue.name.to_owned(), report)

@@ -49,6 +49,7 @@ pub(crate) struct RegisteredHandler {
     pub(crate) job_type: JobType,
     pub(crate) has_order_key: bool,
     pub(crate) is_tracked: bool,
+    pub(crate) takes_signals: bool,
     /// The job type's limit over all workers, if it has one.
     pub(crate) job_concurrency: Option<Concurrency>,
     pub(crate) is_unique: bool,
@@ -145,10 +146,12 @@ impl Registry {
     }
 
     /// Does the same as [`index_of`](Self::index_of), but finds no handler for an event that only another release has bound,
-    /// nor for a job that already waits because its type lacks a field. The runner finds such a job when it decodes the payload.
+    /// nor for a job whose signal this release lacks, nor for one that already waits because its type lacks a field. The runner
+    /// finds the latter when it decodes the payload.
     #[inline]
     pub(crate) fn index_for(&self, job: &crate::Envelope, queue: &str) -> Option<usize> {
         self.index_of(&job.job_type, queue)
+            .filter(|index| !job.takes_signals() || self.get(*index).takes_signals)
             .filter(|index| self.foreign_route(self.get(*index), job).is_none())
             .filter(|index| job.unhandled_since_ms.is_none() || self.get(*index).unknown_field(job).is_none())
     }
@@ -204,7 +207,10 @@ impl RegisteredHandler {
             origin,
             job_type: JobType::of::<H::Job>(),
             has_order_key: H::Job::HAS_ORDER_KEY,
-            is_tracked: H::Job::IS_TRACKED || H::Job::JOB_CONCURRENCY.is_some(),
+            is_tracked: H::Job::IS_TRACKED
+                || H::Job::JOB_CONCURRENCY.is_some()
+                || H::Job::JOB_SIGNAL.is_some(),
+            takes_signals: H::Job::JOB_SIGNAL.is_some(),
             priorities: Priorities::of::<H::Job>,
             is_unique: H::Job::JOB_UNIQUE.is_some(),
             job_concurrency: H::Job::JOB_CONCURRENCY,

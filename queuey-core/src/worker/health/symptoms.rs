@@ -45,10 +45,11 @@ pub(super) async fn watch(monitor: Arc<HealthMonitor>) {
     loop {
         let deadline = Instant::now() + POLL_INTERVAL;
         for (reported, pause) in queues.iter_mut().zip(monitor.pauses.current()) {
-            let QueueState { activity, backlog, breakers, .. } = &monitor.states[reported.queue];
+            let QueueState { activity, backlog, breakers, local_pauses, .. } =
+                &monitor.states[reported.queue];
             activity.lock().lateness.record_backlog(backlog.load(Relaxed) > 0, clock::now_ms());
-            let breaker_waits_ms = breakers.waits_ms();
-            activity.lock().record_breaker_waits(&breaker_waits_ms);
+            let waits_ms = [breakers.waits_ms(), local_pauses.waits_ms()].concat();
+            activity.lock().record_waits_of_types(&waits_ms);
             if pause.is_some() {
                 activity.lock().lateness.record_pause(clock::now_ms());
             } else if let Some(waiting) = find_waiting(&monitor, reported.queue, deadline).await {

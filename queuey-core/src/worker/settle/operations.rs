@@ -263,7 +263,7 @@ pub(crate) struct Unsettled {
 pub(crate) async fn try_settle(
     context: &DeliveryContext<'_>,
     delivery: Box<dyn Delivery>,
-    verdict: Verdict,
+    mut verdict: Verdict,
 ) -> Retriable {
     let (outcome, operation) = outcome_and_operation(&verdict.settlement);
     let outcome = match outcome {
@@ -288,6 +288,13 @@ pub(crate) async fn try_settle(
             settling.dismiss();
             return on_refusal(context, delivery, refusal).await;
         }
+    }
+    // A cancellation during the hooks has missed the stored job, and so needs a further delivery to end it.
+    if context.tracking.as_ref().is_some_and(|tracking| tracking.is_stored())
+        && matches!(verdict.settlement, Settlement::Defer { .. })
+        && !context.shared.is_cancelled(delivery.envelope())
+    {
+        verdict.settlement = Settlement::Discard;
     }
     settling.on_backend_call(&verdict.settlement);
     let reply = failure_reply(delivery.envelope(), &verdict.settlement, &verdict.reason);
@@ -391,7 +398,9 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict, o
         Settlement::Ack => log!(info, subject, "job succeeded"),
         Settlement::Continue(next) if next.is_move() => log!(info, subject, reason, "job requeued"),
         Settlement::Continue(chain) => log!(info, subject, next_job_id = %chain.next.job_id, "job succeeded"),
-        Settlement::Discard if outcome == JobOutcome::Requeued => log!(info, subject, reason, "job requeued"),
+        Settlement::Discard | Settlement::Defer { .. } if outcome == JobOutcome::Requeued => {
+            log!(info, subject, reason, "job requeued");
+        }
         Settlement::Discard => log!(info, subject, reason, "job discarded"),
         Settlement::Retry { delay, .. } => {
             log!(warn, subject, reason, ?delay, "attempt failed, job will be retried");

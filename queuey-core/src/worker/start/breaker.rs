@@ -54,16 +54,24 @@ pub(super) fn rest_after(refusal: Refusal, queue: usize, shared: &WorkerShared) 
 
 /// Returns the settlement of a refused job, which records its wait.
 pub(super) fn turn_away(delivery: &dyn Delivery, refusal: Refusal) -> Verdict {
-    let job = delivery.envelope();
-    let since_ms = waiting_since_ms(delivery);
     let reason = match refusal.cause {
         Cause::Open => "its breaker is open",
         Cause::Wary => "its breaker spares its attempts",
         Cause::HangingKeys => "its key hangs, and such keys have taken their share of the slots",
     };
-    let mut verdict = Verdict::postpone(job, redelivery_count(delivery), refusal.delay, reason);
+    postpone_with_wait(delivery, refusal.delay, reason, refusal.is_of_key)
+}
+
+/// Postpones a job, whose wait continues meanwhile unless only its own key is the cause.
+pub(super) fn postpone_with_wait(
+    delivery: &dyn Delivery,
+    delay: Duration,
+    reason: &str,
+    is_of_key: bool,
+) -> Verdict {
+    let mut verdict = Verdict::postpone(delivery.envelope(), redelivery_count(delivery), delay, reason);
     if let Settlement::Defer { next, .. } = &mut verdict.settlement {
-        next.record_breaker_wait(since_ms, refusal.is_of_key);
+        next.record_breaker_wait(waiting_since_ms(delivery), is_of_key);
     }
     verdict
 }
@@ -104,7 +112,7 @@ fn own_policy(job: &Envelope, handler: &RegisteredHandler) -> Option<RetryPolicy
 }
 
 /// Returns the time since which the attempt has waited, in the queue and for its breaker.
-fn waiting_since_ms(delivery: &dyn Delivery) -> u64 {
+pub(super) fn waiting_since_ms(delivery: &dyn Delivery) -> u64 {
     match delivery.envelope().breaker_wait() {
         Some(wait) => wait.since_ms,
         None => clock::now_ms().saturating_sub(clock::millis(start_latency(delivery).unwrap_or_default())),

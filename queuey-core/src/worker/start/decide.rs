@@ -12,7 +12,7 @@ use crate::{
         settle::started::may_have_started,
         shared::WorkerShared,
         start::{breaker::find_refusal, moved::must_move},
-        state::circuits::Refusal,
+        state::{circuits::Refusal, local_pauses::PauseDelay},
     },
 };
 
@@ -53,8 +53,10 @@ pub(crate) enum Skip {
     Moved,
     /// The job is deferred by this time, because its key is at its rate.
     OverRate(Duration),
-    /// The job is deferred by this time, because a handler has paused its key or its type.
+    /// The job is deferred by this time, because a handler has paused its rate key.
     Paused(Duration),
+    /// The job is deferred, because a handler of this worker has paused its key or its type.
+    PausedHere(PauseDelay),
     /// The job is deferred, because the breaker of its type or key refuses it.
     Breaker(Refusal),
     /// An earlier run of the job's schedule is running.
@@ -88,8 +90,7 @@ pub(crate) struct Facts {
     has_handler: bool,
     admission: Admission,
     must_move: bool,
-    /// Delay of a job whose type is paused in this worker.
-    type_delay: Option<Duration>,
+    local_pause: Option<PauseDelay>,
     refusal: Option<Refusal>,
 }
 
@@ -114,9 +115,10 @@ impl Facts {
             has_handler: job.handler.is_some(),
             admission: job.admission,
             must_move: must_move(job, shared),
-            type_delay: job
-                .handler
-                .and_then(|handler| shared.states[job.queue].key_pauses.delay_of_type(handler)),
+            local_pause: job.handler.and_then(|handler| {
+                let handler = shared.settings.registry.get(handler);
+                shared.states[job.queue].local_pauses.delay_of(handler.job, || handler.breaker_key(envelope))
+            }),
             refusal: find_refusal(job, shared),
         }
     }
@@ -148,7 +150,7 @@ pub(crate) fn decide(facts: Facts) -> StartDecision {
         Facts { admission: Admission::Republish, .. } => Skip::CountRedelivery,
         Facts { admission: Admission::GiveUp { count }, .. } => Skip::GiveUp { count },
         Facts { must_move: true, .. } => Skip::Moved,
-        Facts { type_delay: Some(delay), .. } => Skip::Paused(delay),
+        Facts { local_pause: Some(pause), .. } => Skip::PausedHere(pause),
         Facts { refusal: Some(refusal), .. } => Skip::Breaker(refusal),
         Facts { admission: Admission::Run, .. } => return StartDecision::Run,
     })
@@ -174,7 +176,7 @@ mod tests {
             has_handler: true,
             admission: Admission::Run,
             must_move: false,
-            type_delay: None,
+            local_pause: None,
             refusal: None,
         };
         assert_eq!(decide(facts), StartDecision::Run);

@@ -8,6 +8,7 @@ use tracing::warn;
 use crate::{
     Backend, Envelope,
     clock::deadline_after,
+    envelope::attempt_errors::shorten,
     observe::{Observation, StallReason},
     permits::message::{Decision, KeyLimit, LEASE, Message, Reply},
     queue::rate::RateLimiter,
@@ -27,7 +28,7 @@ use crate::{
             claims::{Claims, PermitClaim, QueueClaims},
             decide::Skip,
         },
-        state::key_pauses::new_pause,
+        state::{key_pauses::new_pause, queue::QueueState},
     },
 };
 
@@ -256,7 +257,7 @@ impl Rates {
     }
 }
 
-/// Pauses the rate key of a job. A job type without a rate has no leader, so it pauses in this worker.
+/// Pauses the first of these that a job has: its rate key, its concurrency key, the key of its breaker, or its type.
 pub(crate) fn pause_key(
     context: &DeliveryContext<'_>,
     handler: usize,
@@ -266,16 +267,25 @@ pub(crate) fn pause_key(
 ) {
     let state = context.state;
     let registered = context.shared.settings.registry.get(handler);
-    let key = rate_key(registered, job).unwrap_or_default();
-    let pause = new_pause(registered.job, &key, reason, delay);
-    let is_new = match key_limit(registered, job) {
-        Some(limit) => state.key_pauses.pause_key(&limit, pause),
-        None => state.key_pauses.pause_type(handler, pause),
+    let describe = |key: Option<&str>| new_pause(registered.job, key.unwrap_or_default(), reason, delay);
+    let has_stored_key = registered.job_concurrency.is_some_and(|concurrency| concurrency.has_key);
+    let is_new = if let Some(limit) = key_limit(registered, job) {
+        state.key_pauses.pause_key(&limit, describe(rate_key(registered, job).as_deref()))
+    } else if let Some(tracking) = context.tracking.as_ref().filter(|_| has_stored_key) {
+        tracking.key_pause.set((delay, shorten(reason))).is_ok()
+    } else {
+        let key = registered.breaker_key(job);
+        let is_own = |state: &&QueueState| registered.queues.iter().any(|(name, _)| *name == state.name);
+        let mut is_new = false;
+        for state in context.shared.states.iter().filter(is_own).chain([state]) {
+            is_new |= state.local_pauses.pause(registered.job, key.clone(), describe(key.as_deref()));
+        }
+        is_new
     };
     if is_new && delay >= MIN_LOGGED_PAUSE {
         warn!(
             queue = state.name, job_type = registered.job, job_id = %job.job_id, ?delay, reason,
-            "a handler has paused the rate key of its job; `queuey rate-keys` lists and resumes it"
+            "a handler has paused the key of its job; `queuey rate-keys` lists and resumes it"
         );
     }
 }

@@ -18,11 +18,12 @@ use crate::{
             reply::report_question,
         },
         start::{
-            breaker::turn_away,
+            breaker::{postpone_with_wait, turn_away, waiting_since_ms},
             decide::Skip,
             moved::move_job,
             unhandled::{judge_unhandled, learn_route},
         },
+        state::local_pauses::PauseDelay,
     },
 };
 
@@ -103,6 +104,7 @@ pub(crate) async fn settle_skipped(
         }
         Skip::OverRate(delay) => postpone(&*delivery, delay, "its rate is used up"),
         Skip::Paused(delay) => postpone(&*delivery, delay, "it arrived while its rate key was paused"),
+        Skip::PausedHere(pause) => wait_out(context, &*delivery, pause),
         Skip::Breaker(refusal) => turn_away(&*delivery, refusal),
         Skip::Overlap => {
             log!(warn, context.job, "run skipped, because an earlier run of its schedule is still running");
@@ -128,6 +130,16 @@ pub(crate) async fn settle_skipped(
     };
     apply_verdict(context, delivery, verdict).await;
     Skipped::Settled
+}
+
+fn wait_out(context: &DeliveryContext<'_>, delivery: &dyn Delivery, pause: PauseDelay) -> Verdict {
+    let reason = if pause.is_of_key {
+        "it arrived while its key was paused"
+    } else {
+        context.state.local_pauses.note_wait(context.job.job_type, waiting_since_ms(delivery));
+        "it arrived while its type was paused"
+    };
+    postpone_with_wait(delivery, pause.delay, reason, pause.is_of_key)
 }
 
 fn postpone(delivery: &dyn Delivery, delay: Duration, reason: &str) -> Verdict {

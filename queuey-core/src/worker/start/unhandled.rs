@@ -71,8 +71,10 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
     let route = foreign.map_or(String::new(), |(_, (exchange, key))| {
         format!(" with the routing key {key:?} of exchange {exchange:?}")
     });
+    let lacks_signal = envelope.takes_signals() && handler.is_some_and(|handler| !handler.takes_signals);
     let reason = match &field {
         Some(field) => describe_dropped(job_type, field),
+        None if lacks_signal => format!("job `{job_type}` has no `signal` in this worker"),
         None => format!("no handler for job `{job_type}`{route} in this worker"),
     };
     if let Some((handler, (exchange, key))) = foreign {
@@ -92,6 +94,7 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
             if shared.warned_job_types.should_warn(job_type) {
                 let (cause, lack) = match field {
                     Some(_) => (reason.clone(), "that field"),
+                    None if lacks_signal => (reason.clone(), "that signal"),
                     None => (format!("this worker has no handler for the job{route}"), "a handler"),
                 };
                 log!(

@@ -76,12 +76,11 @@ impl Breakers {
         open
     }
 
-    /// Returns each type with the longest wait behind the breaker of that whole type, in milliseconds.
-    pub(crate) fn waits_ms(&self) -> Vec<(&'static str, Option<u64>)> {
-        self.0
-            .lock()
-            .iter()
-            .map(|(job_type, circuits)| (*job_type, circuits.of_type().and_then(wait_ms)))
+    /// Returns each type for whose whole breaker jobs wait, with the longest wait in milliseconds.
+    pub(crate) fn waits_ms(&self) -> Vec<(&'static str, u64)> {
+        let all = self.0.lock();
+        all.iter()
+            .filter_map(|(job_type, circuits)| Some((*job_type, wait_ms(circuits.of_type()?)?)))
             .collect()
     }
 

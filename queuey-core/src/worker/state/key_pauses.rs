@@ -1,14 +1,9 @@
-//! The pauses that a queue's handlers have requested with [`JobError::key_limited`](crate::JobError::key_limited).
+//! The pauses of rate keys that a queue's handlers have requested with [`JobError::key_limited`](crate::JobError::key_limited).
 
-use std::{
-    collections::BTreeMap,
-    iter,
-    sync::atomic::{AtomicBool, Ordering::SeqCst},
-    time::Duration,
-};
+use std::{collections::BTreeMap, iter, time::Duration};
 
 use parking_lot::Mutex;
-use tokio::{sync::Notify, time::Instant};
+use tokio::sync::Notify;
 
 use crate::{
     clock,
@@ -22,9 +17,6 @@ const MAX_PAUSE: Duration = Duration::from_secs(24 * 60 * 60);
 /// Maximum number of remembered pauses of keys. Beyond it, the pauses that the leader has received are forgotten.
 const MAX_KEYS: usize = 100_000;
 
-/// Longest deferral of a job whose type is paused, in seconds.
-const MAX_TYPE_DELAY: u64 = 4_096;
-
 #[derive(Default)]
 pub(crate) struct KeyPauses {
     /// The latest pause or resume of each key.
@@ -32,10 +24,6 @@ pub(crate) struct KeyPauses {
     added: Notify,
     /// The paused keys of all workers, while this worker is the leader.
     led: Mutex<Vec<PausedKey>>,
-    /// End of the pause of each job type without a rate, by the index of its handler.
-    types: Mutex<BTreeMap<usize, (Instant, PausedKey)>>,
-    /// False if `types` is empty, so that other jobs take no lock.
-    has_types: AtomicBool,
 }
 
 /// A pause or resume of a key.
@@ -83,9 +71,6 @@ impl KeyPauses {
 
     /// Ends a listed pause.
     pub(crate) fn resume(&self, pause: &PausedKey) {
-        if pause.hashes.is_empty() {
-            self.types.lock().retain(|_, (_, own)| own.job_type != pause.job_type);
-        }
         let now_ms = clock::now_ms();
         for &key in &pause.hashes {
             let note = Some(Box::new(Note::Resumed(now_ms.max(pause.since_ms))));
@@ -96,10 +81,9 @@ impl KeyPauses {
         self.added.notify_one();
     }
 
-    /// Lists the paused types of this worker, and the paused keys of all workers if this one is the leader.
+    /// Lists the paused keys of all workers if this one is the leader.
     pub(crate) fn list(&self) -> Vec<PausedKey> {
         let mut all = self.led.lock().clone();
-        all.extend(self.types.lock().values().map(|(_, pause)| pause.clone()));
         all.retain(|pause| pause.until_ms > clock::now_ms());
         all
     }
@@ -133,33 +117,5 @@ impl KeyPauses {
             change.is_published = false;
         }
         self.added.notify_one();
-    }
-
-    /// Pauses the job type of a handler in this worker. Returns `false` if it is already paused.
-    pub(crate) fn pause_type(&self, handler: usize, pause: PausedKey) -> bool {
-        let now = Instant::now();
-        let until = now + Duration::from_millis(pause.until_ms - pause.since_ms);
-        let mut types = self.types.lock();
-        let known_end = types.get(&handler).map(|(end, _)| *end);
-        if known_end < Some(until) {
-            types.insert(handler, (until, pause));
-        }
-        self.has_types.store(true, SeqCst);
-        known_end <= Some(now)
-    }
-
-    /// Returns the delay for a job of this handler, or `None` if its type is not paused. The delay is a power of two,
-    /// because each delay may need a delay queue.
-    #[inline]
-    pub(crate) fn delay_of_type(&self, handler: usize) -> Option<Duration> {
-        if !self.has_types.load(SeqCst) {
-            return None;
-        }
-        let now = Instant::now();
-        let mut types = self.types.lock();
-        types.retain(|_, (until, _)| *until > now);
-        self.has_types.store(!types.is_empty(), SeqCst);
-        let seconds = (types.get(&handler)?.0 - now).as_secs().clamp(1, MAX_TYPE_DELAY);
-        Some(Duration::from_secs(1 << seconds.ilog2()))
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod recent;
 pub(crate) mod activity;
 pub(crate) mod report;
 pub(crate) mod key_pauses;
+pub(crate) mod local_pauses;
 pub(crate) mod circuits;
 pub(crate) mod breakers;
 mod missing_handlers;

@@ -19,6 +19,7 @@ use crate::{
         activity::Activity,
         breakers::Breakers,
         key_pauses::KeyPauses,
+        local_pauses::LocalPauses,
         recent::RecentJobs,
         stats::{Counters, snapshot},
         waits::Waits,
@@ -37,6 +38,7 @@ pub(crate) struct QueueState {
     pub(crate) activity: Arc<Mutex<Activity>>,
     pub(crate) waits: Arc<Waits>,
     pub(crate) key_pauses: Arc<KeyPauses>,
+    pub(crate) local_pauses: LocalPauses,
     pub(crate) breakers: Breakers,
     /// Start and reason of the queue's stall. `None` unless the health task has reported one.
     pub(crate) stall: watch::Sender<Option<(Instant, StallReason)>>,

@@ -1,9 +1,13 @@
 //! The options and the result of a clear, and the choice of its jobs. No I/O.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{
+    fmt,
+    sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use queuey_core::{
-    Envelope,
+    BoxError, BoxFuture, Envelope,
     store::{SCOPE_METADATA, follow_up_column, group_of},
 };
 use uuid::Uuid;
@@ -22,6 +26,19 @@ pub struct Clear {
     filter: Filter,
     pub(super) reads_any_size: bool,
     pub(super) progress: OperationProgress,
+    pub(super) callback: Option<Callback>,
+}
+
+/// The function of [`Clear::before_remove`].
+#[derive(Clone)]
+pub(super) struct Callback(pub(super) Arc<dyn Fn(Vec<Envelope>) -> CallbackFuture + Send + Sync>);
+
+type CallbackFuture = BoxFuture<'static, Result<(), BoxError>>;
+
+impl fmt::Debug for Callback {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Callback")
+    }
 }
 
 /// The result of a [clear](crate::QueueHandle::clear).
@@ -74,6 +91,17 @@ impl Clear {
     /// without the management API leaves out a delay queue with more than 10,000 jobs.
     pub fn any_size(self, reads_any_size: bool) -> Self {
         Clear { reads_any_size, ..self }
+    }
+
+    /// Calls `callback` with each batch of up to 256 jobs, so that you can close your own rows. A clear calls no hook of a worker.
+    ///
+    /// The call comes just before the batch is removed, so a crash skips no job, but a job can be passed twice. If the call fails,
+    /// the batch stays, and the clear ends incomplete.
+    pub fn before_remove<F>(self, callback: impl Fn(Vec<Envelope>) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        Clear { callback: Some(Callback(Arc::new(move |jobs| Box::pin(callback(jobs))))), ..self }
     }
 
     /// Returns the handle that counts the removed jobs. Its `stop` ends the clear after the current batch, and restores the

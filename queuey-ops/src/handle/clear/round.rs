@@ -5,6 +5,7 @@ use std::{collections::HashMap, fmt, slice, time::Duration};
 
 use queuey_core::{
     Envelope, Error, Result,
+    backend::format_error_chain,
     control::WorkerReport,
     operate::{ConfirmedLevels, Level, Message, Operate, Reading},
     outbox::RowFilter,
@@ -14,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     outcome::{Halt, Round},
-    request::{Choice, Clear},
+    request::{Callback, Choice, Clear},
 };
 use crate::{
     Gap, Letter,
@@ -157,6 +158,9 @@ impl<'a> Remover<'a> {
                 }
             }
             for batch in chosen.chunks(MAX_BATCH_SIZE) {
+                if !self.announce(batch.iter().map(|(job, _)| job)).await {
+                    return Ok(());
+                }
                 let ended = self.withdraw(batch).await?;
                 self.count(ended.into_iter().filter(|has_ended| *has_ended).count());
             }
@@ -279,11 +283,27 @@ impl<'a> Remover<'a> {
 
     /// Ends the jobs of numbered messages in the database, and returns the numbers of those that may leave the broker.
     async fn withdraw_messages(&mut self, batch: Vec<(u64, Envelope)>) -> Result<Vec<u64>> {
+        if !self.announce(batch.iter().map(|(_, job)| job)).await {
+            return Ok(Vec::new());
+        }
         let (stored, plain): (Vec<_>, Vec<_>) = batch.into_iter().partition(|(_, job)| needs_database(job));
         let (numbers, jobs): (Vec<_>, Vec<_>) =
             stored.into_iter().map(|(number, job)| (number, (job, None))).unzip();
         let ended = numbers.into_iter().zip(self.withdraw(&jobs).await?).filter(|(_, has_ended)| *has_ended);
         Ok(ended.map(|(number, _)| number).chain(plain.into_iter().map(|(number, _)| number)).collect())
+    }
+
+    /// Passes a batch to the application's callback. Returns `false`, and halts the clear, if the batch must stay.
+    async fn announce(&mut self, jobs: impl ExactSizeIterator<Item = &Envelope>) -> bool {
+        let Some(Callback(callback)) = self.options.callback.as_ref().filter(|_| jobs.len() > 0) else {
+            return true;
+        };
+        let Err(error) = callback(jobs.cloned().collect()).await else { return true };
+        self.round.halt = Some(Halt::Harm(format!(
+            "stopped, because `before_remove` has failed: {}",
+            format_error_chain(&*error)
+        )));
+        false
     }
 
     /// Ends jobs in the database. Returns `false` for each job that stays.

@@ -8,13 +8,15 @@
 ///
 /// The tables are `queuey_outbox`, `queuey_once` and `queuey_schema`. Version 3 adds `queuey_jobs`, `queuey_groups`
 /// and `queuey_cursors`, and version 4 adds `queuey_tags` and `queuey_limits`. Version 5 adds `queuey_leaders`, with which
-/// relays share their work.
+/// relays share their work, and version 6 adds `queuey_signals`.
 ///
 /// # Examples
 ///
 /// ```
 #[doc = include_str!("../../../doc/setup.md")]
-/// let scripts = [Schema::postgres, Schema::postgres_v2, Schema::postgres_v3, Schema::postgres_v4, Schema::postgres_v5];
+/// let scripts = [
+///     Schema::postgres, Schema::postgres_v2, Schema::postgres_v3, Schema::postgres_v4, Schema::postgres_v5, Schema::postgres_v6,
+/// ];
 /// for (version, script) in (1..).zip(scripts) {
 ///     std::fs::write(format!("migrations/{version}_queuey.sql"), script())?;
 /// }
@@ -103,6 +105,21 @@ impl Schema {
     /// Returns the script from version 4 to version 5 for MySQL and MariaDB.
     pub const fn mysql_v5() -> &'static str {
         include_str!("mysql_5.sql")
+    }
+
+    /// Returns the script from version 5 to version 6 for PostgreSQL.
+    pub const fn postgres_v6() -> &'static str {
+        include_str!("postgres_6.sql")
+    }
+
+    /// Returns the script from version 5 to version 6 for SQLite.
+    pub const fn sqlite_v6() -> &'static str {
+        include_str!("sqlite_6.sql")
+    }
+
+    /// Returns the script from version 5 to version 6 for MySQL and MariaDB.
+    pub const fn mysql_v6() -> &'static str {
+        concat!(include_str!("mysql_6_limits.sql"), include_str!("mysql_6_signals.sql"))
     }
 
     /// Returns the statement of [`add_state_index`](crate::add_state_index) for PostgreSQL. It must run outside a transaction.

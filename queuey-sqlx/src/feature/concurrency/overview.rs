@@ -6,14 +6,14 @@ use std::{
 };
 
 use queuey_core::{
-    outbox::{Blocker, LimitedKey, OutboxSurvey},
+    outbox::{Blocker, KeyPause, LimitedKey, OutboxSurvey},
     status::JobState,
 };
 use uuid::Uuid;
 
 use crate::{
     Result,
-    database::Transaction,
+    database::{Transaction, records::Json},
     table::{
         jobs,
         key_id::{KeyId, LineAddress},
@@ -27,7 +27,7 @@ use crate::{
 
 const MAX_BLOCKERS: usize = 5;
 
-/// Returns the keys that hold the most jobs, and those that have their own limit.
+/// Returns the keys that hold the most jobs, and those that have their own limit or a pause.
 pub(crate) async fn fullest_keys(
     tx: &mut Transaction<'_>,
     scope: Option<&str>,
@@ -38,7 +38,7 @@ pub(crate) async fn fullest_keys(
         let selection = Selection::of_scope(scope);
         held.extend(held::count_by_key(tx, &selection, OutboxSurvey::MAX_KEYS).await?);
     }
-    let mut ids = limits::with_own_limit(tx, scope, OutboxSurvey::MAX_KEYS).await?;
+    let mut ids = limits::with_own_limit_or_pause(tx, scope, OutboxSurvey::MAX_KEYS).await?;
     ids.extend(held.keys());
     describe_keys(tx, &ids, &held).await
 }
@@ -138,6 +138,10 @@ async fn describe_keys(
         key.has_own_limit = row.own_limit.is_some();
         key.running = row.running() as u64;
         key.held = held.get(&id).copied().unwrap_or(0);
+        let reason = names.pause_reason.and_then(|Json(reason)| serde_json::from_str(&reason).ok());
+        key.pause = row
+            .is_paused()
+            .then(|| KeyPause { until_ms: unsigned(row.paused_until), reason: reason.unwrap_or_default() });
         keys.push(key);
     }
     keys.sort_by(|a, b| (Reverse(a.held), &a.group, &a.key).cmp(&(Reverse(b.held), &b.group, &b.key)));

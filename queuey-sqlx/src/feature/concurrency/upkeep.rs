@@ -1,8 +1,8 @@
-//! The transactions on keys that no worker's job causes: those of relays, of sweeps and of operators.
+//! The transactions on keys that no worker's job causes: those of relays, of sweeps and of operators, and pauses.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
-use queuey_core::Concurrency;
+use queuey_core::{Concurrency, store::sql_millis as millis};
 use uuid::Uuid;
 
 use crate::{
@@ -73,6 +73,33 @@ pub(crate) async fn set_limit(
         })
     };
     pool.repeat_while_locked(LockWait::Full, setting).await
+}
+
+/// Pauses a key, unless it has a longer pause.
+pub(crate) async fn pause_key(pool: &Pool, key: &ScopedKey, delay: Duration, reason: &str) -> Result<()> {
+    let pausing = || {
+        transact!(pool, Mode::WRITE, |tx| {
+            let mut keys = LockedLimits::lock(tx, &[key], BTreeSet::new()).await?;
+            if keys.rows.get_mut(&key.id).is_some_and(|row| row.pause(millis(delay))) {
+                limits::set_pause_reason(tx, key.id, reason).await?;
+            }
+            keys.finish(tx).await.map(drop)
+        })
+    };
+    pool.repeat_while_locked(LockWait::Full, pausing).await
+}
+
+/// Ends the pause of a key, and releases its held jobs. Returns `false` if it wasn't paused.
+pub(crate) async fn resume_key(pool: &Pool, id: KeyId) -> Result<bool> {
+    let resuming = || {
+        transact!(pool, Mode::WRITE, |tx| {
+            let mut keys = LockedLimits::lock(tx, &[], [id].into()).await?;
+            let Some(key) = keys.rows.get_mut(&id).filter(|key| key.is_paused()) else { return Ok(false) };
+            key.paused_until = 0;
+            keys.finish(tx).await.map(|_| true)
+        })
+    };
+    pool.repeat_while_locked(LockWait::Full, resuming).await
 }
 
 /// Frees the reservations of cancelled jobs, and dismisses the first of those that are held. Returns `true` if

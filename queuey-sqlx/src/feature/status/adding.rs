@@ -15,6 +15,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{Transaction, bulk::Existing, series::Insert},
+    feature::signals,
     feature::status::identity::{Identity, is_in_scope},
     table::{
         jobs,
@@ -172,6 +173,9 @@ impl<'a> Addition<'a> {
             self.mark(new);
             if row.is_withdrawn() {
                 jobs::delete(tx, &[row.id]).await?;
+                if new.job.takes_signals {
+                    Box::pin(signals::forget(tx, &[&row])).await?;
+                }
                 self.open.push(new);
             } else {
                 // The job has reached a worker first.

@@ -66,6 +66,7 @@ pub(crate) struct Identity {
     pub(crate) limit: Option<Box<Limited>>,
     /// False if a deferral before the start says nothing about the next job of the key.
     pub(crate) keeps_reservation: bool,
+    pub(crate) takes_signals: bool,
     /// True if the job has ever deferred itself.
     pub(crate) has_deferred: bool,
     /// Is set once a transaction has recorded the start of this delivery, even if its commit then fails.
@@ -93,6 +94,7 @@ impl Identity {
             enqueued_key: job.key_limit().map(|limit| KeyId::new(scope.unwrap_or_default(), &limit)),
             limit: None,
             keeps_reservation: true,
+            takes_signals: job.takes_signals(),
             has_deferred: job.deferrals > 0,
             recorded: OnceLock::new(),
             plain: None,

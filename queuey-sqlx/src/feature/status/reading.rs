@@ -12,15 +12,21 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{Mode, Pool, TIMEOUT, Transaction, failure::within, transact},
-    feature::status::identity::{Identity, is_in_scope, precedence},
+    feature::{
+        signals::describe_wait,
+        status::identity::{Identity, is_in_scope, precedence},
+    },
     table::{
         groups,
         groups::{FollowUp, FollowUpState},
         jobs::{
+            job_row::{JobRow, Timing},
             search::Search,
             view::{JobView, read_views},
         },
         owner::Owner,
+        signals,
+        signals::SignalRow,
         tags,
         time::unsigned,
     },
@@ -53,17 +59,22 @@ impl StatusReader {
     /// Returns the status of the job with this id that [resembles](Identity::resembles) one of `jobs`.
     pub(crate) async fn of_type(&self, id: Uuid, jobs: &[Identity]) -> Result<Option<Status>> {
         let ids = Vec::from_iter(jobs.iter().flat_map(Identity::spare_ids).chain([id]));
-        let mut found = transact!(&self.pool, Mode::Read, |tx| read_views(tx, &ids).await).await?;
+        let mut found = transact!(&self.pool, Mode::Read, |tx| read_with_waits(tx, &ids).await).await?;
         found.retain(|view| jobs.iter().any(|job| job.resembles(&view.row)));
-        Ok(self.choose(id, found, self.scope.is_some()))
+        Ok(self.choose(id, found, self.scope.is_some()).map(|view| self.status_of(view)))
     }
 
     /// Returns the status of a job of any type with this id. Unless `is_strict`, that of another scope will do.
     pub(crate) async fn of_any_type(&self, id: Uuid, is_strict: bool) -> Result<Option<Status>> {
+        Ok(self.view_of_any_type(id, is_strict).await?.map(|view| self.status_of(view)))
+    }
+
+    /// Returns the row of that status.
+    pub(crate) async fn view_of_any_type(&self, id: Uuid, is_strict: bool) -> Result<Option<JobView>> {
         let reading = transact!(&self.pool, Mode::Read, |tx| {
             let mut ids = tags::spare_rows(tx, id).await?;
             ids.push(id);
-            read_views(tx, &ids).await
+            read_with_waits(tx, &ids).await
         });
         let mut found = reading.await?;
         // The first row names the job type that this id has had all along.
@@ -158,16 +169,18 @@ impl StatusReader {
         let mut page = JobPage::default();
         page.next = next.map(PageToken);
         page.has_stopped = next.is_some() && found.len() < limit;
-        page.jobs = found.into_iter().map(|(_, job)| self.status_of(job)).collect();
+        let mut views = Vec::from_iter(found.into_iter().map(|(_, job)| job));
+        add_waits(tx, &mut views).await?;
+        page.jobs = views.into_iter().map(|view| self.status_of(view)).collect();
         Ok(page)
     }
 
     /// Chooses among the rows of an id. A reader without a scope may belong to a program whose workers have one.
-    fn choose(&self, job_id: Uuid, found: Vec<JobView>, is_strict: bool) -> Option<Status> {
+    fn choose(&self, job_id: Uuid, found: Vec<JobView>, is_strict: bool) -> Option<JobView> {
         let is_foreign = |view: &JobView| !is_in_scope(&view.row, self.scope_name());
         let allowed = found.into_iter().filter(|view| !is_strict || !is_foreign(view));
         let best = allowed.min_by_key(|view| (is_foreign(view), precedence(&view.row)))?;
-        Some(self.status_of(JobView { job_id, ..best }))
+        Some(JobView { job_id, ..best })
     }
 
     fn status_of(&self, view: JobView) -> Status {
@@ -183,6 +196,7 @@ impl StatusReader {
         status.progress = row.progress;
         status.errors = row.errors;
         status.wait_reason = row.wait_reason;
+        status.awaited_signal = view.awaited_signal;
         status.answer = view.answer;
         status.attempt = row.attempt.try_into().unwrap_or(0);
         status.runs = unsigned(row.run);
@@ -194,6 +208,36 @@ impl StatusReader {
         status.updated_at_ms = unsigned(row.updated_at);
         status
     }
+}
+
+async fn read_with_waits(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<JobView>> {
+    let mut views = read_views(tx, ids).await?;
+    add_waits(tx, &mut views).await.map(|()| views)
+}
+
+/// Names the signal for which each job waits. A sender locks no status, so that of a woken job still has the deadline.
+async fn add_waits(tx: &mut Transaction<'_>, views: &mut [JobView]) -> Result<()> {
+    let may_wait =
+        |row: &JobRow| row.state == JobState::Waiting && row.run > 0 && row.timing.time() > Some(row.now);
+    let waiting = Vec::from_iter(views.iter().map(|view| &view.row).filter(|row| may_wait(row)));
+    let waits = signals::read_of_jobs(tx, &waiting).await?;
+    for view in views.iter_mut().filter(|view| may_wait(&view.row)) {
+        let is_current = |wait: &&SignalRow| {
+            wait.is_read_by(&view.row) && view.row.wait_reason == Some(describe_wait(&wait.name))
+        };
+        match waits.iter().find(is_current) {
+            Some(wait) if wait.is_awaited() => {
+                view.awaited_signal = Some(wait.name.clone());
+                view.row.timing = wait.deadline.map_or(view.row.timing, Timing::Due);
+            }
+            Some(wait) => {
+                view.row.wait_reason = None;
+                view.row.timing = Timing::Due(wait.sent_at.max(view.row.updated_at));
+            }
+            None => {}
+        }
+    }
+    Ok(())
 }
 
 /// Repeats the tests of texts. MySQL ignores their case, and a tag may have outlasted an earlier job with the same id.

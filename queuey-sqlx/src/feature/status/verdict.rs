@@ -19,6 +19,8 @@ pub(crate) enum Verdict {
     Placed,
     /// The job is stored until its key has a place.
     Held,
+    /// The status now waits as the job's run has asked.
+    Waits,
     /// Another run has taken the place of the run that renews its lease.
     Displaced,
     /// The member now counts as discarded.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use queuey_core::{BoxFuture, store::sql_millis as millis};
+use queuey_core::{BoxFuture, status::JobState, store::sql_millis as millis};
 use uuid::Uuid;
 
 use crate::{
@@ -11,6 +11,7 @@ use crate::{
     feature::{
         concurrency::LockedLimits,
         group::{Move, count_moves, lock_cancelled_groups},
+        signals::end_waits,
         status::{
             DEFAULT_RETENTION, copies::Copies, locking::LockedRows, request::StatusRequest, verdict::Verdict,
         },
@@ -74,10 +75,14 @@ pub(crate) fn apply_changes<'a>(
         // 3. Decide, without I/O.
         let changed = related.decide(&rows, millis(terms.retention), &mut verdicts);
 
-        // 4. Write the statuses and their keys.
+        // 4. Write the statuses, their keys and their waits.
         jobs::update(tx, &changed).await?;
         related.copies.finish(tx).await?;
         unique_keys.finish(tx, requests, &verdicts).await?;
+        let ended = Vec::from_iter(changed.iter().filter(|row| may_end_wait(&rows.stored[&row.id], row)));
+        if tx.is_own() && !ended.is_empty() {
+            Box::pin(end_waits(tx, &ended)).await?;
+        }
 
         // 5. Hold the jobs that have no place, and release those that have one now.
         related.limits.store_held(tx, requests).await?;
@@ -120,6 +125,11 @@ impl Related {
         }
         rows.into_values().filter(|row| *row != locked.stored[&row.id]).collect()
     }
+}
+
+/// Returns `true` if a job has ended between two runs.
+fn may_end_wait(stored: &JobRow, changed: &JobRow) -> bool {
+    stored.state == JobState::Waiting && stored.run > 0 && changed.state.is_final()
 }
 
 fn moves_of(changed: &[JobRow], locked: &LockedRows<'_>) -> Vec<Move> {

@@ -7,7 +7,10 @@ use super::sweep::delete_members;
 use crate::{
     Result,
     database::{Mode, Pool, Transaction, transact},
-    feature::status::{identity::is_in_scope, reading::DEFAULT_OVERDUE_AFTER},
+    feature::{
+        signals,
+        status::{identity::is_in_scope, reading::DEFAULT_OVERDUE_AFTER},
+    },
     table::{
         groups, jobs,
         jobs::view::{JobView, read_views},
@@ -66,6 +69,7 @@ async fn delete_statuses(tx: &mut Transaction<'_>, scope: Option<&str>, id: Uuid
     if let Some(refusal) = found.iter().find_map(refusal_of) {
         return Ok(refusal);
     }
+    signals::forget(tx, &Vec::from_iter(found.iter().map(|view| &view.row))).await?;
     jobs::delete(tx, &Vec::from_iter(found.iter().map(|view| view.row.id))).await?;
     Ok(if found.is_empty() { Erasure::Unknown } else { Erasure::Erased })
 }

@@ -69,7 +69,7 @@ impl Statuses {
         self.pool.repeat_while_locked(LockWait::Full, applying).await
     }
 
-    fn terms(&self) -> Terms {
+    pub(crate) fn terms(&self) -> Terms {
         Terms { retention: self.retention, reach: Reach::Limits }
     }
 }

@@ -12,12 +12,14 @@ use crate::{
         failure::{Failure, within},
         transact,
     },
-    feature::{concurrency::upkeep::check_keys, status::rules::OPEN_RETENTION_MS, tracking::Statuses},
+    feature::{
+        concurrency::upkeep::check_keys, signals, status::rules::OPEN_RETENTION_MS, tracking::Statuses,
+    },
     table::{cursors, groups, groups::GroupRow, jobs, jobs::job_row::JobRow, tags},
 };
 
 pub(crate) const SWEEP_FAILED: &str =
-    "cannot apply the deadlines of groups, release held jobs, or delete old statuses";
+    "cannot apply the deadlines of groups and waits, release held jobs, or delete old statuses";
 
 impl Statuses {
     /// Does all that is due. A faulty row stops only its own step. Returns the first failure.
@@ -31,6 +33,7 @@ impl Statuses {
                 let steps = [
                     self.check_groups(&mut faulty_groups).await,
                     check_keys(&self.pool).await,
+                    signals::check_waits(&self.pool).await,
                     self.delete_expired_jobs().await,
                     self.delete_expired_group().await,
                     self.delete_orphaned_tags().await,
@@ -119,16 +122,19 @@ impl Statuses {
     }
 }
 
-/// Deletes jobs, unless a replay has reopened them since the search. A job whose replay needs its cursor loses only its errors.
+/// Deletes jobs, unless a replay has reopened them since the search. A job whose replay needs its cursor or its signals loses only its errors.
 async fn delete_jobs(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<()> {
     let mut rows = jobs::lock(tx, ids).await?;
     rows.retain(|row| row.expires_at <= row.now);
     let mut ends = Vec::from_iter(rows.iter().filter_map(|row| Some((row.id, row.end_of_replays()?))));
-    let kept = cursors::saved_among(tx, &Vec::from_iter(ends.iter().map(|(id, _)| *id))).await?;
+    let replayable = Vec::from_iter(rows.iter().filter(|row| row.end_of_replays().is_some()));
+    let mut kept = cursors::saved_among(tx, &Vec::from_iter(replayable.iter().map(|row| row.id))).await?;
+    kept.extend(signals::owners_among(tx, &replayable).await?);
     ends.retain(|(id, _)| kept.contains(id));
     rows.retain(|row| !kept.contains(&row.id));
     jobs::forget_errors(tx, &kept).await?;
     jobs::keep_until(tx, &ends).await?;
+    signals::forget(tx, &Vec::from_iter(&rows)).await?;
     jobs::delete(tx, &ids_of(&rows)).await
 }
 
@@ -162,6 +168,7 @@ pub(super) async fn delete_members(tx: &mut Transaction<'_>, id: Uuid) -> Result
     jobs::forget_errors(tx, &ids_of(&kept)).await?;
     cursors::delete(tx, &ids_of(&kept)).await?;
     jobs::detach(tx, &ids_of(&kept), OPEN_RETENTION_MS).await?;
+    signals::forget(tx, &Vec::from_iter(&members)).await?;
     jobs::delete(tx, &ids_of(&members)).await?;
     if ids.len() < MAX_ROWS {
         groups::delete(tx, id).await?;

@@ -8,6 +8,7 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
+use super::options::DEFAULT_EXPIRY;
 use crate::table::{
     once::{
         names::{Purpose, RowName},
@@ -67,6 +68,12 @@ impl JobKey {
             None => KeyEffect::Release,
         };
         Some(KeyChange { effect, ..self.release() })
+    }
+
+    /// Returns what a wait of this length does: the key gets its whole lifetime after the deadline.
+    pub(crate) fn change_at_wait(self, wait: Duration) -> Option<KeyChange> {
+        let effect = KeyEffect::Keep(wait.saturating_add(self.lifetime.unwrap_or(DEFAULT_EXPIRY)));
+        (!self.ends_at_start).then(|| KeyChange { effect, ..self.release() })
     }
 
     /// Returns what the end of a started job does.

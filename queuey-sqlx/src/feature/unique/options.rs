@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-const DEFAULT_EXPIRY: Duration = Duration::from_secs(86_400);
+pub(super) const DEFAULT_EXPIRY: Duration = Duration::from_secs(86_400);
 
 /// The times after which a debounced job is due.
 #[derive(Debug, Clone, Copy)]

@@ -198,6 +198,7 @@ impl Engine {
         }
         leave_debounced(tx, &mut entries, &self.scope, outcomes).await?;
         entries.retain_mut(|entry| {
+            entry.job.end_wait();
             let Some(applicant) = self.applicant(&entry.row, &mut entry.job) else { return true };
             outcomes.applicants.push(applicant);
             false

@@ -53,7 +53,7 @@ enum Duty {
     Survey,
     /// Counts the dead rows: 2 s after enough polls, and every 10 s while they are many.
     CountDeadRows,
-    /// Applies the deadlines of groups, refills keys and deletes old statuses as the leader: every 10 s, or every ten poll
+    /// Applies the deadlines of groups and waits, refills keys and deletes old statuses as the leader: every 10 s, or every ten poll
     /// intervals if that is shorter.
     Sweep,
     /// Frees the keys of ended jobs and deletes expired rows of `queuey_once` as the leader, every 10 s.

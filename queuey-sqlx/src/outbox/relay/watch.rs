@@ -26,11 +26,16 @@ use crate::{
         concurrency::overview::add_waits,
         counters::{set_gauges, set_key_wait, set_rows},
     },
-    table::{leaders, leaders::DelayedRows, once::relays, outbox::selection::EVENT_LABEL},
+    table::{
+        leaders,
+        leaders::DelayedRows,
+        once::relays,
+        outbox::{selection::EVENT_LABEL, survey::Extent},
+    },
     tables::survey_tables,
 };
 
-/// Pause after a survey, as a multiple of its duration. The survey of a leader reads all rows.
+/// Pause after a survey, as a multiple of its duration. The survey of a leader reads all delayed rows.
 const SURVEY_PAUSE_FACTOR: u32 = 20;
 
 /// Maximum number of queues that the check describes.
@@ -122,7 +127,11 @@ impl Engine {
         let surveying = transact!(&self.upkeep, if follows { Mode::Scan } else { Mode::Check }, |tx| {
             let started = Instant::now();
             let delayed = if follows { leaders::shared_count(tx, self.state.candidate).await? } else { None };
-            let mut survey = survey_tables(tx, Some(&self.scope), delayed).await?;
+            let extent = if delayed.is_some() { Extent::Undelayed } else { Extent::Awake };
+            let mut survey = survey_tables(tx, Some(&self.scope), extent).await?;
+            if let Some(delayed) = delayed {
+                survey.queues = delayed.add_to(&self.scope, survey.queues);
+            }
             if survey.keys.iter().any(|key| key.held > 0) {
                 add_waits(tx, &mut survey.keys).await?;
             }

@@ -24,7 +24,7 @@ pub(super) const BLOCKED: i64 = -1;
 /// Maximum size of a stored next job. The duplicate of a job with a larger one runs again.
 const MAX_SUCCESSOR_BYTES: usize = 1 << 20;
 
-/// The status of a tracked job. A row that was read lacks `job_id`, `tags`, `success`, `wait_reason` and
+/// The status of a tracked job. A row that was read lacks `tags`, `success`, `wait_reason` and
 /// `enqueued_at`, because no rule reads them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct JobRow {
@@ -126,6 +126,7 @@ record! {
         owner: String,
         started_at: i64,
         limit_id: Option<KeyId>,
+        job_id: Option<Uuid>,
     }
 }
 
@@ -220,6 +221,7 @@ impl Record for JobRow {
         let (errors, newest_import) = parse_errors(stored.errors);
         Ok(JobRow {
             id: stored.id,
+            job_id: stored.job_id,
             group: stored.group_id,
             scope: stored.owner.strip_prefix('=').map(str::to_owned),
             job_type: stored.job_type,
@@ -244,6 +246,10 @@ impl Record for JobRow {
 }
 
 impl JobRow {
+    pub(crate) fn id_of_job(&self) -> Uuid {
+        self.job_id.unwrap_or(self.id)
+    }
+
     pub(super) fn to_columns(&self) -> Columns<'_> {
         let answer = self.success.answer.clone().map(|Json(answer)| to_ascii(answer));
         columns! {

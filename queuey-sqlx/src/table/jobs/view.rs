@@ -25,12 +25,13 @@ pub(crate) struct JobView {
     pub(crate) tags: Vec<String>,
     pub(crate) enqueued_at_ms: Option<u64>,
     pub(crate) is_held: bool,
+    /// The name of the job's open wait. The table of signals has it, so a view that was just read lacks it.
+    pub(crate) awaited_signal: Option<String>,
 }
 
 record! {
     struct Rest {
         answer: Option<Json>,
-        job_id: Option<Uuid>,
         tags: Option<String>,
         enqueued_at: u64,
         wait_reason: String = "case when state in ('waiting', 'retrying') then successor else '' end",
@@ -44,12 +45,13 @@ impl Record for JobView {
         let rest = Rest::read(columns)?;
         row.wait_reason = serde_json::from_str(&rest.wait_reason).ok();
         Ok(JobView {
-            job_id: rest.job_id.unwrap_or(row.id),
+            job_id: row.id_of_job(),
             row,
             answer: rest.answer.map(|Json(answer)| RawValue::from_string(answer)).transpose()?,
             tags: parse_list(rest.tags),
             enqueued_at_ms: (rest.enqueued_at > 0).then_some(rest.enqueued_at),
             is_held: !columns.text()?.is_empty(),
+            awaited_signal: None,
         })
     }
 }

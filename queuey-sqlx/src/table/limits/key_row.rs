@@ -23,6 +23,8 @@ pub(crate) struct KeyRow {
     pub(crate) places: Places,
     /// End of the time that the jobs which have ended while they were held use up on their way to the broker.
     pub(crate) dismissed_until: i64,
+    /// End of the pause that a handler has requested, during which the key has no place.
+    pub(crate) paused_until: i64,
     /// Time at which a sweep visits the key.
     pub(crate) check_at: i64,
     /// Time at which the row was read.

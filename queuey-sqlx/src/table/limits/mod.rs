@@ -10,7 +10,8 @@ use crate::{
         MAX_ROWS, Transaction, Value,
         bulk::{Columns, Existing, Table, for_keys, query_keys},
         columns, record,
-        text::storable,
+        records::Json,
+        text::{storable, to_ascii},
         values,
     },
     table::{
@@ -44,6 +45,7 @@ record! {
         set: String = "queue_set",
         group: String = "name",
         key: String = "key_text",
+        pause_reason: Option<Json>,
     }
 }
 
@@ -56,6 +58,7 @@ record! {
         held_lines: String,
         patience: i64,
         places: String,
+        paused_until: i64,
         check_at: i64,
         now: i64 = "NOW_MS",
     }
@@ -77,6 +80,7 @@ pub(crate) async fn create(tx: &mut Transaction<'_>, keys: &BTreeMap<KeyId, &Sco
             set: text(&limit.set),
             group: text(&limit.group),
             key: text(&limit.key),
+            pause_reason: None,
         };
         columns_of(*id, names, &KeyRow { job_limit: limit.limit, ..KeyRow::default() })
     }));
@@ -104,6 +108,13 @@ pub(crate) async fn update(tx: &mut Transaction<'_>, keys: &KeyRows) -> Result<(
         .await
 }
 
+/// Writes the reason for the pause of a locked key.
+pub(crate) async fn set_pause_reason(tx: &mut Transaction<'_>, id: KeyId, reason: &str) -> Result<()> {
+    let reason = to_ascii(serde_json::Value::from(reason).to_string());
+    let sql = "update queuey_limits set pause_reason = ? where id = ?";
+    tx.execute(sql, &values![reason, id.to_string()]).await.map(drop)
+}
+
 pub(crate) async fn delete(tx: &mut Transaction<'_>, ids: &[KeyId]) -> Result<()> {
     tx.script(&for_keys(tx.dialect, "delete from queuey_limits where id IN_KEYS", ids)).await
 }
@@ -119,8 +130,8 @@ pub(crate) async fn due_for_check(tx: &mut Transaction<'_>) -> Result<Vec<KeyId>
     find(tx, &format!("check_at <= NOW_MS order by check_at limit {MAX_ROWS}"), &[]).await
 }
 
-/// Returns the keys of a scope, or of all scopes with `None`, that have their own limit.
-pub(crate) async fn with_own_limit(
+/// Returns the keys of a scope, or of all scopes with `None`, that have their own limit or a pause.
+pub(crate) async fn with_own_limit_or_pause(
     tx: &mut Transaction<'_>,
     scope: Option<&str>,
     limit: usize,
@@ -129,7 +140,7 @@ pub(crate) async fn with_own_limit(
         if scope.is_some() { format!("and {} = ?", tx.dialect.exact("scope")) } else { String::new() };
     find(
         tx,
-        &format!("own_limit >= 0 {in_scope} order by id limit {limit}"),
+        &format!("(own_limit >= 0 or paused_until > NOW_MS) {in_scope} order by id limit {limit}"),
         scope.map(Value::from).as_slice(),
     )
     .await
@@ -160,6 +171,7 @@ async fn select(tx: &mut Transaction<'_>, ids: &[KeyId], lock: &str) -> Result<K
             patience: stored.patience,
             places: parse_places(&stored.places),
             dismissed_until: parse_dismissed_until(&stored.places),
+            paused_until: stored.paused_until,
             check_at: stored.check_at,
             now: stored.now,
         };
@@ -180,6 +192,7 @@ fn columns_of(id: KeyId, names: KeyNames, key: &KeyRow) -> Columns<'static> {
         held_lines: write_lines(&key.lines),
         patience: key.patience,
         places: write_places(key),
+        paused_until: key.paused_until,
         check_at: key.check_at,
     }
 }

@@ -39,7 +39,7 @@ pub(crate) enum KeyEffect {
     Merge(Duration),
     /// The key stays as it is, once no other transaction has its lock.
     Await,
-    /// The key lasts for this time from now on.
+    /// The key lasts at least for this time from now on.
     Keep(Duration),
 }
 
@@ -113,8 +113,10 @@ impl KeyChange {
                 tx.exists(&sql, &values![name, job_id]).await?;
             }
             KeyEffect::Keep(lifetime) => {
-                let sql = format!("update queuey_once set expires_at = NOW_MS + ? where {own}");
-                tx.execute(&sql, &values![lifetime, name, job_id]).await?;
+                let sql = format!(
+                    "update queuey_once set expires_at = NOW_MS + ? where {own} and expires_at < NOW_MS + ?"
+                );
+                tx.execute(&sql, &values![lifetime, name, job_id, lifetime]).await?;
             }
         }
         Ok(())
@@ -150,8 +152,9 @@ impl KeyLocks {
                 KeyEffect::Await => {}
                 KeyEffect::Keep(lifetime) => {
                     let ms = millis(*lifetime);
-                    script +=
-                        &format!("update queuey_once set expires_at = NOW_MS + {ms} where name = '{name}';");
+                    script += &format!(
+                        "update queuey_once set expires_at = NOW_MS + {ms} where name = '{name}' and expires_at < NOW_MS + {ms};"
+                    );
                 }
             }
         }

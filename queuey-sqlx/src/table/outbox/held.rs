@@ -191,11 +191,11 @@ pub(crate) async fn lock_unadmitted(tx: &mut Transaction<'_>, ids: &[i64]) -> Re
     Ok(rows.iter().map(|row| row.id).collect())
 }
 
-/// Returns the first of the oldest rows that has a job with a concurrency, if that is late and not parked.
+/// Returns the first of the oldest rows that has a job with a concurrency or a signal, if that is late and not parked.
 pub(crate) async fn first_late_release(tx: &mut Transaction<'_>, scope: &str) -> Result<Option<i64>> {
     let sql = format!(
         "select id from (select id, scope, substr(envelope, 1, 200) head from {} where due_at <= NOW_MS - {} \
-         order by due_at, id limit {MAX_ROWS}) oldest where {} = ? and head like '%tracked:limited:%' \
+         order by due_at, id limit {MAX_ROWS}) oldest where {} = ? and (head like '%tracked:limited:%' or head like '%tracked:signals:%') \
          and head not like '%{PARKED_SUFFIX}\",%' order by id limit 1",
         by_due_time(tx.dialect),
         millis(QueueRows::LATE_AFTER),

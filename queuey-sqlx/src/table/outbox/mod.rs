@@ -22,12 +22,16 @@ use crate::{
 pub(crate) mod selection;
 pub(crate) mod due;
 pub(crate) mod held;
+pub(crate) mod asleep;
 pub(crate) mod dead_rows;
 pub(crate) mod survey;
 pub(crate) mod skipping;
 
 /// Maximum number of rows in one insert. Databases limit the number of parameters.
 const MAX_INSERTED_ROWS: usize = 1_000;
+
+/// The due time of a row that is [`asleep`]: the start of the year 9999.
+const ASLEEP: i64 = 253_370_764_800_000;
 
 const DELAYED: Table = Table { name: "queuey_outbox", primary_key: &["id"], from_now: Some("due_at") };
 
@@ -176,7 +180,7 @@ pub(crate) async fn find_delayed_of_group(
 ) -> Result<Vec<StoredJob>> {
     let sql = format!(
         "select COLUMNS from queuey_outbox where id > ? and due_at > NOW_MS + {delay_ms} \
-         and due_at < {HELD} and tries >= 0 and envelope like ? order by id limit {MAX_ROWS}"
+         and due_at < {ASLEEP} and tries >= 0 and envelope like ? order by id limit {MAX_ROWS}"
     );
     tx.query(&sql, &values![after, format!(r#"%"{GROUP_KEY}":"{group}"%"#)]).await
 }
@@ -193,7 +197,7 @@ pub(crate) async fn replace_job(tx: &mut Transaction<'_>, row: i64, job: &Envelo
 /// Makes a locked row due with this job. Returns `false` unless the row was delayed.
 pub(crate) async fn hasten(tx: &mut Transaction<'_>, row: i64, job: &Envelope) -> Result<bool> {
     let sql = format!(
-        "update queuey_outbox set envelope = ?, due_at = NOW_MS where id = ? and due_at > NOW_MS and due_at < {HELD}"
+        "update queuey_outbox set envelope = ?, due_at = NOW_MS where id = ? and due_at > NOW_MS and due_at < {ASLEEP}"
     );
     Ok(tx.execute(&sql, &values![text_of(job), row]).await? > 0)
 }

@@ -5,14 +5,17 @@ use std::time::Duration;
 use crate::{
     Result,
     database::{Transaction, values},
-    table::{key_id::HELD, outbox::selection::Selection, time::duration_of},
+    table::{
+        outbox::{ASLEEP, selection::Selection},
+        time::duration_of,
+    },
 };
 
 /// Returns the time until the next row is due, or [`Duration::MAX`] if none will be.
 pub(crate) async fn time_until_due(tx: &mut Transaction<'_>, selection: &Selection) -> Result<Duration> {
     let mut values = Vec::new();
     let conditions = selection.conditions(tx.dialect, &mut values);
-    let sql = format!("select min(due_at) - NOW_MS from queuey_outbox where due_at < {HELD}{conditions}");
+    let sql = format!("select min(due_at) - NOW_MS from queuey_outbox where due_at < {ASLEEP}{conditions}");
     Ok(tx.query_one::<Option<i64>>(&sql, &values).await?.map_or(Duration::MAX, duration_of))
 }
 
@@ -26,7 +29,7 @@ pub(crate) async fn advance(
     let mut values = values![by].to_vec();
     let conditions = selection.conditions(tx.dialect, &mut values);
     tx.execute(
-        &format!("update queuey_outbox set due_at = due_at - ? where due_at < {HELD}{conditions}"),
+        &format!("update queuey_outbox set due_at = due_at - ? where due_at < {ASLEEP}{conditions}"),
         &values,
     )
     .await?;

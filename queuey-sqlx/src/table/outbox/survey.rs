@@ -11,14 +11,14 @@ use queuey_core::{
     store::sql_millis as millis,
 };
 
-use super::by_due_time;
+use super::{ASLEEP, by_due_time};
 use crate::{
     Result,
-    database::{Dialect, Transaction, bulk::join, record, values},
+    database::{Dialect, Transaction, Value, bulk::join, record, values},
     table::{
         key_id::HELD,
         outbox::selection::{Selection, label, label_expression},
-        time::duration_of,
+        time::{duration_of, signed},
     },
 };
 
@@ -43,11 +43,12 @@ record! {
 }
 
 record! {
-    /// The rows of one queue. The parameters are now, the time before which a row is late, and [`HELD`].
+    /// The rows of one queue. The parameters are now, the time before which a row is late, [`ASLEEP`] and [`HELD`].
     struct Counts {
         all: u64 = "count(*)",
         waiting: u64 = "count(case when due_at <= ? then 1 end)",
         late: u64 = "count(case when due_at <= ? then 1 end)",
+        undue: u64 = "count(case when due_at >= ? then 1 end)",
         held: u64 = "count(case when due_at >= ? then 1 end)",
         set_aside: u64 = "count(*) - count(due_at)",
         first_due_at: Option<i64> = "min(due_at)",
@@ -78,7 +79,8 @@ pub(crate) async fn list_rows(
     let mut conditions = selection.conditions(tx.dialect, &mut values);
     match filter.state {
         Some(RowState::Waiting) => conditions += &format!(" and due_at <= {now}"),
-        Some(RowState::Delayed) => conditions += &format!(" and due_at > {now} and due_at < {HELD}"),
+        Some(RowState::Delayed) => conditions += &format!(" and due_at > {now} and due_at < {ASLEEP}"),
+        Some(RowState::Asleep) => conditions += &format!(" and due_at >= {ASLEEP} and due_at < {HELD}"),
         Some(RowState::Held) => conditions += &format!(" and due_at >= {HELD}"),
         Some(_) => conditions += " and due_at is null",
         None => {}
@@ -94,52 +96,56 @@ pub(crate) async fn list_rows(
     Ok(tx.query_uncached(&sql, &values).await?.into_iter().map(|row| stored_row(row, now)).collect())
 }
 
-/// Counts the rows by their scope and their queue.
+/// The rows that a count reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    All,
+    /// All but those that wait for a signal.
+    Awake,
+    /// Of those, all but the delayed ones.
+    Undelayed,
+}
+
+/// Counts the rows by their scope and their queue. Reads no row outside the `extent`.
 pub(crate) async fn count_by_queue(
     tx: &mut Transaction<'_>,
     selection: &Selection,
+    extent: Extent,
 ) -> Result<Vec<QueueRows>> {
     let now = tx.now().await?;
+    let end = if extent == Extent::Undelayed { now } else { ASLEEP - 1 };
+    let table = by_due_time(tx.dialect);
     let mut queues = Tally::default();
-    // With stale statistics, only an order makes PostgreSQL choose the primary key.
-    let order = if tx.dialect == Dialect::Postgres { " order by id" } else { "" };
     let mut after = i64::MIN;
-    while after < i64::MAX {
-        let sql = "select id from queuey_outbox where id > ? order by id limit 1 offset ?";
-        let last = tx.query_optional(sql, &values![after, SURVEYED_ROWS]).await?.unwrap_or(i64::MAX);
-        let mut values = values![now, now - millis(QueueRows::LATE_AFTER), HELD, after, last].to_vec();
+    while after < end {
         let sql = format!(
-            "select scope, {}, COLUMNS from (select * from queuey_outbox where id > ? and id <= ?{}{order}) queuey_outbox \
-             group by {}",
-            label_expression(tx.dialect),
-            selection.conditions(tx.dialect, &mut values),
-            grouping(tx.dialect)
+            "select due_at from {table} where due_at > ? and due_at <= ? order by due_at limit 1 offset ?"
         );
-        queues.add(tx.query(&sql, &values).await?, now);
+        let last = match extent {
+            Extent::Undelayed => end,
+            _ => tx.query_optional(&sql, &values![after, end, SURVEYED_ROWS]).await?.unwrap_or(end),
+        };
+        let mut ranges = vec![("due_at > ? and due_at <= ?", vec![after, last])];
+        if last == end {
+            let first_undue = if extent == Extent::All { ASLEEP } else { HELD };
+            ranges.extend([("due_at >= ?", vec![first_undue]), ("due_at is null", Vec::new())]);
+        }
+        let mut values = Vec::new();
+        let queries = Vec::from_iter(ranges.iter().map(|(range, bounds)| {
+            values.extend(values![now, now - millis(QueueRows::LATE_AFTER), ASLEEP, HELD]);
+            values.extend(bounds.iter().copied().map(Value::from));
+            // With stale statistics, only an order makes PostgreSQL choose the index.
+            let order = if tx.dialect == Dialect::Postgres { " order by due_at" } else { "" };
+            format!(
+                "select scope, {}, COLUMNS from (select * from {table} where {range}{}{order}) queuey_outbox group by {}",
+                label_expression(tx.dialect),
+                selection.conditions(tx.dialect, &mut values),
+                grouping(tx.dialect)
+            )
+        }));
+        queues.add(tx.query(&queries.join(" union all "), &values).await?, now);
         after = last;
     }
-    Ok(queues.0.into_values().collect())
-}
-
-/// Counts like [`count_by_queue`], but reads no delayed row. It needs the settings of a scan.
-pub(crate) async fn count_undelayed(
-    tx: &mut Transaction<'_>,
-    selection: &Selection,
-) -> Result<Vec<QueueRows>> {
-    let now = tx.now().await?;
-    let mut values = Vec::new();
-    let queries = ["<= NOW_MS".to_owned(), format!(">= {HELD}"), "is null".to_owned()].map(|range| {
-        values.extend(values![now, now - millis(QueueRows::LATE_AFTER), HELD]);
-        format!(
-            "select scope, {}, COLUMNS from {} where due_at {range}{} group by {}",
-            label_expression(tx.dialect),
-            by_due_time(tx.dialect),
-            selection.conditions(tx.dialect, &mut values),
-            grouping(tx.dialect)
-        )
-    });
-    let mut queues = Tally::default();
-    queues.add(tx.query(&queries.join(" union all "), &values).await?, now);
     Ok(queues.0.into_values().collect())
 }
 
@@ -173,7 +179,8 @@ impl Counts {
     fn add_to(self, rows: &mut QueueRows, now: i64) {
         rows.waiting += self.waiting;
         rows.late += self.late;
-        rows.delayed += self.all - self.waiting - self.held - self.set_aside;
+        rows.delayed += self.all - self.waiting - self.undue - self.set_aside;
+        rows.asleep += self.undue - self.held;
         rows.held += self.held;
         rows.set_aside += self.set_aside;
         rows.lag = rows.lag.max(duration_of(now.saturating_sub(self.first_due_at.unwrap_or(now))));
@@ -188,12 +195,18 @@ fn stored_row(listed: Listed, now: i64) -> StoredRow {
     stored.state = match listed.due_at {
         None => RowState::SetAside,
         Some(HELD..) => RowState::Held,
+        Some(ASLEEP..) => RowState::Asleep,
         Some(due_at) if due_at > now => RowState::Delayed,
         Some(_) => RowState::Waiting,
     };
-    if let Some(due_at @ ..HELD) = listed.due_at {
-        stored.due = UNIX_EPOCH.checked_add(duration_of(due_at));
-    }
+    let due_at = match stored.state {
+        RowState::Asleep => {
+            listed.envelope.as_ref().and_then(Envelope::signal_wait).map(|it| signed(it.until_ms))
+        }
+        RowState::Held => None,
+        _ => listed.due_at,
+    };
+    stored.due = due_at.and_then(|due_at| UNIX_EPOCH.checked_add(duration_of(due_at)));
     stored.tries = listed.tries;
     stored.envelope = listed.envelope;
     stored.error = listed.error;

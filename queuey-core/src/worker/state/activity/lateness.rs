@@ -10,7 +10,7 @@ pub(crate) struct Lateness {
     /// The last such wait, for as long as further jobs wait.
     carried_ms: u64,
     standstill: Option<Standstill>,
-    /// Longest wait behind the breaker of a whole type.
+    /// Longest wait behind the breaker or the pause of a whole type.
     pub(super) behind_breaker_ms: u64,
     /// Time since which each poll has found jobs in the worker's backlog.
     backlog_since_ms: Option<u64>,

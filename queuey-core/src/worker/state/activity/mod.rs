@@ -72,13 +72,14 @@ impl Activity {
         self.types.entry(job_type).or_default().totals.record_start(wait_ms, now_ms);
     }
 
-    /// Records the longest wait behind the breaker of each whole type, or `None` if no job waits there.
-    pub(crate) fn record_breaker_waits(&mut self, waits_ms: &[(&'static str, Option<u64>)]) {
+    /// Records the longest waits behind the breakers and the pauses of whole types.
+    pub(crate) fn record_waits_of_types(&mut self, waits_ms: &[(&'static str, u64)]) {
+        self.types.values_mut().for_each(|job_type| job_type.behind_breaker_ms = None);
         for &(job_type, wait_ms) in waits_ms {
-            self.types.entry(job_type).or_default().behind_breaker_ms = wait_ms;
+            let longest = &mut self.types.entry(job_type).or_default().behind_breaker_ms;
+            *longest = Some(wait_ms).max(*longest);
         }
-        self.lateness.behind_breaker_ms =
-            waits_ms.iter().filter_map(|(_, wait_ms)| *wait_ms).max().unwrap_or(0);
+        self.lateness.behind_breaker_ms = waits_ms.iter().map(|(_, wait_ms)| *wait_ms).max().unwrap_or(0);
     }
 
     /// Records that a started job has left its slot.

@@ -90,6 +90,23 @@ impl KeyRow {
         self.own_limit.unwrap_or(self.job_limit)
     }
 
+    pub(crate) fn is_paused(&self) -> bool {
+        self.paused_until > self.now
+    }
+
+    /// Lets no job start for this time. Returns `false` if the key has a longer pause, which stays.
+    pub(crate) fn pause(&mut self, delay: i64) -> bool {
+        let until = self.now.saturating_add(delay);
+        let is_longest = until > self.paused_until;
+        self.paused_until = self.paused_until.max(until);
+        is_longest
+    }
+
+    /// Returns the limit that applies to starts.
+    fn open_places(&self) -> usize {
+        if self.is_paused() { 0 } else { self.limit() as usize }
+    }
+
     pub(crate) fn has_held(&self) -> bool {
         self.lines != [None; LINES]
     }
@@ -104,7 +121,7 @@ impl KeyRow {
             }
             Stage::Late => false,
         });
-        (self.limit() as usize).saturating_sub(taken)
+        self.open_places().saturating_sub(taken)
     }
 
     pub(crate) fn running(&self) -> usize {
@@ -148,7 +165,7 @@ impl KeyRow {
             }
             Stage::Late => false,
         });
-        let may_start = has_turn && taken < self.limit() as usize;
+        let may_start = has_turn && taken < self.open_places();
         if may_start {
             self.occupy(run, lease);
         }
@@ -157,11 +174,7 @@ impl KeyRow {
 
     /// Returns `true` if a job may use a permit of its rate. It takes no reserved place, whose job would waste its own permit.
     pub(crate) fn admit_to_rate(&mut self, job: Ticket) -> bool {
-        if self.trip_ms(job.job_id).is_some() {
-            self.running() < self.limit() as usize
-        } else {
-            self.admit(job)
-        }
+        if self.trip_ms(job.job_id).is_some() { self.running() < self.open_places() } else { self.admit(job) }
     }
 
     /// Extends the place of a run, or frees it with a `lease` of zero. The newest run of a job regains an expired place.
@@ -244,7 +257,7 @@ impl KeyRow {
 
     /// Returns `true` if the row says nothing that a new row wouldn't.
     pub(crate) fn is_idle(&self) -> bool {
-        self.places.is_empty() && !self.has_held() && self.own_limit.is_none()
+        self.places.is_empty() && !self.has_held() && self.own_limit.is_none() && !self.is_paused()
     }
 
     /// Chooses the time of the next check. The column has an index, so most changes should leave it alone.
@@ -271,7 +284,8 @@ impl KeyRow {
             .values()
             .filter(|place| place.line.is_none())
             .map(|run| run.since.midpoint(run.until));
-        let needed = middles.filter(|middle| *middle > self.now).fold(needed, i64::min);
+        let needed =
+            middles.chain([self.paused_until]).filter(|time| *time > self.now).fold(needed, i64::min);
         if self.check_at <= self.now || needed < self.check_at {
             self.check_at = needed;
         }

@@ -125,6 +125,7 @@ impl JobRow {
             Change::Renew { by, lease } => self.renew(by, *lease),
             Change::Wait { by, delay, error, reason } => {
                 self.wait(by.as_ref(), *delay, error.as_ref(), reason.as_deref());
+                return (by.is_some() && self.listens_to(by.as_ref())).then_some(Verdict::Waits);
             }
             Change::Hasten { ago } => self.hasten(*ago),
             Change::Leave { by, has_run, newest } => self.leave(by.as_ref(), *has_run, *newest),
