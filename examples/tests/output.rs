@@ -151,6 +151,20 @@ fn concurrency_runs_one_export_of_each_customer_at_a_time() {
 }
 
 #[test]
+fn signals_wakes_the_job_with_the_first_approval() {
+    assert_eq!(
+        run("signals"),
+        [
+            "checking order 7",
+            "the signal of Ada: Woken",
+            "the signal of Bob: AlreadySignalled",
+            "checking order 7",
+            "Ada has approved order 7",
+        ]
+    );
+}
+
+#[test]
 fn batches_are_full_except_the_last() {
     assert_eq!(
         run("batches"),

@@ -116,6 +116,17 @@ async fn a_worker_is_built_exactly_for_the_pairs_that_the_table_allows() {
         job!("breaker, several queues", queue = [Set::Plain, Set::AlsoPlain]),
         job!("breaker, priority", queue = Set::Plain, priority = 1),
         job!("breaker, unique", queue = Set::Plain, unique),
+        job!("signal, rate", queue = Set::Plain, signal = u8, rate = "1/s"),
+        job!("signal, concurrency", queue = Set::Plain, signal = u8, concurrency = 1),
+        job!("signal, tracked", queue = Set::Plain, signal = u8, tracked),
+        job!("signal, answer", queue = Set::Plain, signal = u8, answer = u8),
+        job!("signal, on", queue = Set::Plain, signal = u8, on(exchange = "events", key = "a", declare = "topic")),
+        job!("signal, schedule", queue = Set::Plain, signal = u8, every = "1h"),
+        job!("signal, several queues", queue = [Set::Plain, Set::AlsoPlain], signal = u8),
+        job!("signal, priority", queue = Set::Plain, signal = u8, priority = 1),
+        job!("signal, unique", queue = Set::Plain, signal = u8, unique),
+        job!("batch handler, signal", queue = Set::Plain, signal = u8),
+        job!("breaker, signal", queue = Set::Plain, signal = u8),
     ];
     let pool = sqlx::sqlite::SqlitePoolOptions::new()
         .max_connections(1)

@@ -75,6 +75,9 @@ mod upgrading {}
 #[doc = include_str!("../../docs/recipes/admin-page.md")]
 mod admin_page {}
 
+#[doc = include_str!("../../docs/recipes/approval.md")]
+mod approval {}
+
 #[doc = include_str!("../../docs/recipes/fair-imports.md")]
 mod fair_imports {}
 
@@ -92,6 +95,9 @@ mod large_file {}
 
 #[doc = include_str!("../../docs/recipes/long-job.md")]
 mod long_job {}
+
+#[doc = include_str!("../../docs/recipes/metered-service.md")]
+mod metered_service {}
 
 #[doc = include_str!("../../docs/recipes/move-a-delayed-job.md")]
 mod move_a_delayed_job {}
@@ -191,6 +197,9 @@ mod recurring {}
 
 #[doc = include_str!("../../docs/reference/retries.md")]
 mod retries {}
+
+#[doc = include_str!("../../docs/reference/signals.md")]
+mod signals {}
 
 #[doc = include_str!("../../docs/reference/status.md")]
 mod status {}
