@@ -269,3 +269,23 @@ async fn shards_need_a_job_with_a_key() {
     assert!(error.contains("none of its jobs has a `key`"), "{error}");
     assert!(build(Ordered::Mixed).await.is_ok());
 }
+
+#[tokio::test]
+async fn a_signal_is_refused_in_an_ordered_queue_and_in_a_batch() {
+    queue_set!(Own { Plain, Ordered: |queue| queue.shards(2) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = [Own::Plain, Own::Ordered], name = "book", signal = bool)]
+    struct Book;
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Own::Plain, name = "index", signal = bool)]
+    struct Index;
+    let batches = queuey::job_handling::FnBatchHandler::new(2, async |_: JobBatch<Index>| Ok(()));
+    let builder = Worker::<Own>::builder(Arc::new(MemoryBackend::new())).handler(ok::<Book>());
+    let refusal = builder.batch_handler(batches).build().await.expect_err("built").to_string();
+    for cause in [
+        "`book` can't wait for a signal: a waiting job would lose",
+        "`index` can't wait for a signal: a batch",
+    ] {
+        assert!(refusal.contains(cause), "{refusal}");
+    }
+}

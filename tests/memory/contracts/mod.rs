@@ -65,6 +65,7 @@ mod first_format;
 mod payload_changes;
 mod renames;
 mod rules;
+mod signals;
 mod unknown_fields;
 
 /// A path for a contract. Dropping it removes the file.

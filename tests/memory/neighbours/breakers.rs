@@ -50,6 +50,7 @@ enum Fault {
     None,
     Hangs,
     Refuses,
+    Limits,
 }
 
 /// The service behind `sync`, and the records of all handlers.
@@ -66,6 +67,9 @@ struct World {
 async fn sync(job: Synchronize, State(world): State<World>) -> JobResult {
     note(&world.calls, Instant::now());
     let fault = *world.fault.lock().unwrap();
+    if fault == Fault::Limits {
+        return Err(JobError::key_limited(10 * MINUTE, "status 429"));
+    }
     sleep(if fault == Fault::Hangs { Duration::MAX } else { SECOND / 10 }).await;
     if job.is_broken || fault == Fault::Refuses { Err(JobError::retryable_msg("status 503")) } else { Ok(()) }
 }
@@ -268,6 +272,17 @@ async fn the_wait_behind_the_breaker_of_a_type_counts_while_it_is_open_and_after
     assert!(latency > Some(3 * MINUTE), "{latency:?}");
     sleep(2 * MINUTE).await;
     assert_eq!(site.findings().await, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_pause_of_a_whole_type_counts_as_a_wait_of_its_queue() {
+    let site = Site::start().await;
+    site.run_with(Fault::Limits, 30 * SECOND).await;
+    assert!(site.findings().await.iter().all(|finding| !finding.contains("is behind")));
+    site.run_with(Fault::Limits, MINUTE).await;
+    let findings = site.findings().await;
+    assert!(findings.iter().any(|finding| finding.contains("is behind")), "{findings:?}");
+    assert_eq!(noted(&site.world.calls).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::*;
 
-queue_set!(Set { Calls: |queue| with_defaults(queue).max_deferrals(1) });
+queue_set!(Set { Calls: |queue| with_defaults(queue).max_deferrals(1), Bulk: with_defaults });
 
 const PAUSE: Duration = Duration::from_secs(600);
 
@@ -24,6 +24,10 @@ struct Search(u32, bool);
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Calls, name = "neighbours.push")]
 struct Push(u32, bool);
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [Set::Calls, Set::Bulk], name = "neighbours.export", breaker_by = 0)]
+struct Export(u32, bool);
 
 /// The job name, the host and the time of each call.
 type Calls = Log<(&'static str, u32, Instant)>;
@@ -41,6 +45,7 @@ fn handler<J: Job>(calls: &Calls, read: fn(J) -> (u32, bool)) -> impl JobHandler
 async fn start(it: &Fixture<Set>, calls: &Calls) -> Running {
     let builder = it.builder().handler(handler(calls, |Deliver(host, flag)| (host, flag)));
     let builder = builder.handler(handler(calls, |Search(host, flag)| (host, flag)));
+    let builder = builder.handler(handler(calls, |Export(host, flag)| (host, flag)));
     Running::start(builder.handler(handler(calls, |Push(host, flag)| (host, flag)))).await
 }
 
@@ -84,4 +89,21 @@ async fn a_job_without_a_key_pauses_its_type() {
         sleep(4 * SECOND).await;
         assert_eq!(noted(&calls).len(), 41);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_key_of_a_breaker_pauses_only_itself_in_all_queues_of_its_type() {
+    let (it, calls) = (Fixture::<Set>::new().await, Calls::default());
+    let worker = start(&it, &calls).await;
+    it.enqueue([Export(0, true)]).await;
+    sleep(SECOND).await;
+    it.enqueue((0..20).map(|number| Export(number % 2, false))).await;
+    it.enqueue((0..20).map(|number| Export(number % 2, false).on(ExportQueue::Bulk))).await;
+    sleep(SECOND).await;
+    assert_eq!(noted(&calls).len(), 21);
+    sleep(PAUSE - 3 * SECOND).await;
+    assert!(noted(&calls)[1..].iter().all(|call| call.1 == 1));
+    sleep(4 * SECOND).await;
+    assert_eq!((noted(&calls).len(), worker.stats().dead_total()), (42, 0));
+    assert!(worker.stats().latency < Some(10 * SECOND), "one customer's pause is no wait of the queue");
 }

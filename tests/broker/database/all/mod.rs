@@ -20,6 +20,7 @@ pub(crate) mod until_started;
 mod status;
 mod groups;
 pub(crate) mod concurrency;
+pub(crate) mod signals;
 mod crashes;
 mod tracked_crashes;
 pub(crate) mod extra;

@@ -24,7 +24,8 @@ const KINDS: [&str; 10] =
     ["key", "until_started", "debounce", "replace", "period", "tracked", "id", "chain", "group", "release"];
 
 /// The kinds whose jobs the worker of these tests doesn't run, or only later.
-const FURTHER_KINDS: [&str; 12] = [
+const FURTHER_KINDS: [&str; 13] = [
+    "signal",
     "delayed replace",
     "replace_retries",
     "tracked until_started",
@@ -42,6 +43,19 @@ const FURTHER_KINDS: [&str; 12] = [
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Shop::Work, name = "one_at_a_time", tracked, concurrency = 1)]
 struct Limited;
+
+#[derive(Serialize, Deserialize)]
+struct Approved;
+
+impl Job for Approved {
+    type Queue = Shop;
+    const NAME: &'static str = "approved";
+    const QUEUE: Shop = Shop::Work;
+}
+
+impl queuey::Signalled for Approved {
+    type Signal = bool;
+}
 
 #[tokio::test]
 async fn an_enqueue_as_the_first_statement_leaves_the_request_without_a_snapshot() {
@@ -239,6 +253,7 @@ async fn enqueue(jobs: &Jobs, tx: &mut Request, kind: &str, id: Uuid) -> queuey_
         "replace with id" => {
             enqueuer.on(tx).enqueue_unique_with(&Export(0), key.replace(), chosen).await.map(drop)
         }
+        "signal" => enqueuer.on(tx).signal::<Approved>(id, kind, &true).await.map(drop),
         "limited" => enqueuer.on(tx).enqueue(&Limited).await.map(drop),
         "group with id" => {
             enqueuer.on(tx).enqueue_group(Group::new().id(id).then(&Export(0))).await.map(drop)

@@ -9,5 +9,6 @@ pub(crate) mod round_trips;
 pub(crate) mod until_started;
 pub(crate) mod merges;
 mod status;
+mod signals;
 pub(crate) mod concurrency;
 pub(crate) mod extra;

@@ -5,7 +5,7 @@ use queuey_broker_tests::{eventually, until};
 use queuey_core::outbox::RowFilter;
 use queuey_sqlx::{JobState, Relay, Tables};
 
-use super::{App, Bill, Call, Poll, PollQueue, Sync, Tenants, run_all, sync};
+use super::{App, Call, Poll, PollQueue, Sync, Tenants, run_all, sync};
 use crate::{
     DB,
     jobs::HOUR,
@@ -93,18 +93,6 @@ async fn held_jobs_that_an_operator_moves_to_a_paused_queue_hold_up_no_other() {
     app.commit([sync("a", 10)]).await;
     let (mut worker, _relay) = (app.worker().await, app.relay());
     assert_eq!(run_all(&mut worker, 2).await, [0, 10]);
-    assert!(app.held().await >= 6);
-}
-
-#[tokio::test]
-async fn a_deferred_job_holds_up_no_other_type_of_its_group() {
-    let app = App::new(Store::<DB>::shared().await).await;
-    app.commit((0..10).map(|number| sync("a", number))).await;
-    app.commit([Bill("a".to_owned(), 10)]).await;
-    let (mut worker, _relay) = (app.worker().await, app.relay());
-    let first = worker.next().await;
-    worker.end(first, Err(JobError::key_limited(HOUR, "HTTP 429"))).await;
-    assert_eq!(run_all(&mut worker, 1).await, [10]);
     assert!(app.held().await >= 6);
 }
 

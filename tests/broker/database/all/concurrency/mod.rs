@@ -8,6 +8,7 @@ pub(crate) mod copies;
 mod crashes;
 pub(crate) mod exclusion;
 mod waiting;
+mod pauses;
 
 use std::{ops::Deref, time::Duration};
 

@@ -10,3 +10,4 @@ mod schemas;
 mod drivers;
 mod addresses;
 mod scopes;
+mod sleeping_jobs;

@@ -1,0 +1,52 @@
+//! `JobError::key_limited` pauses a key in the database.
+
+use std::time::Instant;
+
+use super::*;
+
+const REASON: &str = "HTTP 429 for 'a' 🦀";
+
+#[tokio::test]
+async fn a_paused_key_keeps_its_jobs_in_order_while_other_keys_run_and_starts_them_at_a_resume() {
+    let app = App::new(Store::<DB>::shared().await).await;
+    let ids = app.commit((0..4).map(|number| sync("a", number))).await;
+    app.commit([Bill("a".to_owned(), 4)]).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    let first = worker.next().await;
+    worker.end(first, Err(JobError::key_limited(HOUR, REASON))).await;
+    // This job passes no relay.
+    app.store.producer.enqueue(&Poll("a".to_owned(), 5)).await.unwrap();
+    app.commit((10..13).map(|number| sync("b", number))).await;
+    assert_eq!(run_all(&mut worker, 3).await, [10, 11, 12]);
+    app.until_held(6).await;
+    assert!(app.backend.is_idle(&[Tenants::Work.name()]) && worker.is_quiet());
+
+    let status = app.store.tracker.raw_status(ids[0]).await.unwrap().unwrap();
+    assert_eq!((status.state, status.wait_reason.as_deref()), (JobState::Held, Some(REASON)));
+    let [key] = &app.survey().await.keys[..] else { panic!("one key") };
+    assert_eq!((key.held, key.limit, key.pause.as_ref().map(|pause| &*pause.reason)), (6, 1, Some(REASON)));
+
+    assert!(!app.store.resume_key::<Sync>("b").await.unwrap());
+    assert!(app.store.resume_key::<Bill>("a").await.unwrap());
+    for number in 0..6 {
+        let run = worker.next().await;
+        assert_eq!((run.number, run.ctx.deferrals), (number, u32::from(number == 0)));
+        worker.end(run, Ok(())).await;
+    }
+}
+
+#[tokio::test]
+async fn each_place_calls_once_in_a_pause_and_the_longest_pause_ends_by_itself() {
+    let app = App::new(Store::<DB>::shared().await).await;
+    app.store.set_concurrency::<Sync>("a", Some(2)).await.unwrap();
+    app.commit((0..6).map(|number| sync("a", number))).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    let [first, second] = worker.take().await;
+    let (began, pause) = (Instant::now(), MOMENT * 100);
+    worker.end(first, Err(JobError::key_limited(pause, REASON))).await;
+    worker.end(second, Err(JobError::key_limited(MOMENT, "shorter"))).await;
+    let runs = worker.take::<2>().await;
+    assert!(began.elapsed() >= pause);
+    assert_eq!(runs.each_ref().map(|run| run.number), [0, 1]);
+    assert_eq!(app.survey().await.keys[0].pause, None);
+}

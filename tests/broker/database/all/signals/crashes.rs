@@ -1,0 +1,145 @@
+//! Signals race their waits and deadlines, while three workers with relays are killed in turn.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env,
+    fs::{self, File},
+    io::Write,
+    time::{Duration, Instant},
+};
+
+use futures_util::{StreamExt, stream};
+use queuey::{prelude::*, queue_settings::SignalType};
+use queuey_broker_tests::{Admin, eventually, is_long, shared_broker};
+use queuey_sqlx::{Relay, SignalReceipt, Signals, Tracker};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::NAME;
+use crate::{
+    DB,
+    jobs::{MOMENT, Work, rabbit},
+    process::{Process, gate_of_child},
+    test_database::{Db, Store, connect},
+};
+
+const SEED: u64 = 7;
+const KILL_INTERVAL: Duration = Duration::from_millis(1_500);
+
+/// Longest time in which no job ends.
+const STALL_TIMEOUT: Duration = Duration::from_secs(100);
+
+/// A job with its number, and its timeout in milliseconds.
+#[derive(Serialize, Deserialize)]
+struct Task(usize, u64);
+
+impl Job for Task {
+    type Queue = Work;
+    const NAME: &'static str = "task";
+    const QUEUE: Work = Work;
+    const JOB_SIGNAL: Option<SignalType> = Some(SignalType::of::<u8>());
+}
+
+impl queuey::Signalled for Task {
+    type Signal = u8;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
+    let database = Store::<DB>::shared().await;
+    let jobs = if is_long() { 10_000 } else { 300 };
+    let url = shared_broker();
+    Producer::<Work>::new(rabbit(&url).await).await.unwrap();
+    let store = database.enqueuer::<Work>().await;
+    let path = env::temp_dir().join(format!("queuey-ledger-{}", Uuid::now_v7()));
+    File::create_new(&path).unwrap();
+    let start = || {
+        let variables = [
+            ("CHILD_DATABASE", &*database.url),
+            ("AMQP_URL", &url),
+            ("CHILD_LEDGER", path.to_str().unwrap()),
+        ];
+        Process::of_module(module_path!(), &variables)
+    };
+    let mut workers = [(); 3].map(|()| start());
+    store.enqueue(&Task(jobs, 0)).await.unwrap();
+    eventually("a worker runs", async || !outcomes(&path).is_empty()).await;
+
+    // Each job has two senders, which may come before its wait, during it, or after its deadline.
+    let race = async |number: usize| {
+        let mut random = fastrand::Rng::with_seed(SEED + number as u64);
+        let id = store.enqueue(&Task(number, random.u64(..600))).await.unwrap();
+        let send = async |value: u8, pause_ms, open_ms, commits| {
+            sleep(Duration::from_millis(pause_ms)).await;
+            let mut tx = database.pool.begin().await.unwrap();
+            let receipt = store.on(&mut tx).signal::<Task>(id, NAME, &value).await.unwrap();
+            sleep(Duration::from_millis(open_ms)).await;
+            if commits { tx.commit().await } else { tx.rollback().await }.unwrap();
+            commits.then_some((value, receipt))
+        };
+        let longest_open_ms = if DB::KIND == "sqlite" { 1 } else { 20 };
+        let mut sender =
+            |value| send(value, random.u64(..900), random.u64(..longest_open_ms), random.u8(..4) > 0);
+        let (first, second) = tokio::join!(sender(1), sender(2));
+        (number, Vec::from_iter(first.into_iter().chain(second)))
+    };
+    let racing = stream::iter(0..jobs).map(race).buffer_unordered(40).collect::<BTreeMap<_, _>>();
+    let killing = async {
+        for turn in 0.. {
+            sleep(KILL_INTERVAL).await;
+            workers[turn % 3] = start();
+        }
+    };
+    let receipts = tokio::select! { receipts = racing => receipts, () = killing => unreachable!() };
+
+    let mut progress = (Instant::now(), usize::MAX);
+    while progress.1 > 0 {
+        sleep(MOMENT * 10).await;
+        let open = database.count("queuey_jobs where state <> 'succeeded'").await;
+        progress = if open < progress.1 { (Instant::now(), open) } else { progress };
+        assert!(progress.0.elapsed() < STALL_TIMEOUT, "{open} jobs are open");
+    }
+    eventually("no job is left asleep", async || database.count("queuey_outbox").await == 0).await;
+    drop(workers);
+    let outcomes = outcomes(&path);
+    let mut kinds = BTreeMap::<_, usize>::new();
+    for (number, receipts) in receipts {
+        let counted = Vec::from_iter(receipts.iter().filter(|it| it.1.has_counted()).map(|it| it.0));
+        assert!(counted.len() < 2, "job {number}: {receipts:?}");
+        assert_eq!(outcomes[&number], [counted.first().copied()].into(), "job {number}: {receipts:?}");
+        receipts.iter().for_each(|(_, receipt)| *kinds.entry(format!("{receipt:?}")).or_default() += 1);
+    }
+    println!("{kinds:?}");
+    assert!(!kinds.contains_key(&format!("{:?}", SignalReceipt::Ended)) && kinds.len() > 1, "{kinds:?}");
+    assert_eq!(database.count("queuey_jobs where attempt <> 1").await, 0);
+    fs::remove_file(&path).unwrap();
+    Admin::new(&url).delete_all(Work.name(), &[]).await;
+}
+
+/// Returns the outcomes that the runs of each job have seen.
+fn outcomes(ledger: &std::path::Path) -> BTreeMap<usize, BTreeSet<Option<u8>>> {
+    let mut outcomes = BTreeMap::<_, BTreeSet<_>>::new();
+    // SIGKILL can cut a line short.
+    for (number, outcome) in fs::read_to_string(ledger).unwrap().lines().flat_map(serde_json::from_str) {
+        outcomes.entry(number).or_default().insert(outcome);
+    }
+    outcomes
+}
+
+#[tokio::test]
+#[ignore = "other tests run this as a process"]
+async fn child_process() {
+    let Ok(url) = env::var("CHILD_DATABASE") else { return };
+    gate_of_child("");
+    let pool = connect::<DB>(&url);
+    let backend = rabbit(&env::var("AMQP_URL").unwrap()).await;
+    let ledger = Arc::new(File::options().append(true).open(env::var("CHILD_LEDGER").unwrap()).unwrap());
+    let handler =
+        FnHandler::<Task, _>::with(ledger, async |ledger: Arc<File>, Task(number, timeout), ctx| {
+            let outcome = Signals::<Task>::of(&ctx).wait(NAME, Duration::from_millis(timeout)).await?;
+            Ok((&*ledger).write_all(format!("\n{}\n", serde_json::json!([number, outcome])).as_bytes())?)
+        });
+    let _relay = Relay::new(pool.clone(), backend.clone()).poll_interval(MOMENT * 5).spawn();
+    let worker = Worker::<Work>::builder(backend).layer(Tracker::new(pool)).handler(handler);
+    worker.build().await.unwrap().run().await.unwrap();
+}
