@@ -209,7 +209,7 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
     ///
     /// The first outcome under a name stands, and a signal may precede its wait. The call reads no status, so it
     /// [keeps](SignalReceipt::Kept) the signal of an unknown job for a week. Until the transaction ends, the wait's deadline doesn't
-    /// apply, and another signal under this name waits.
+    /// apply, and another signal under this name waits. If it rolls back while two others wait, MySQL may end one of them with a deadlock.
     ///
     /// # Errors
     ///

@@ -14,16 +14,20 @@ use crate::{
 };
 
 impl<Q: QueueSet, DB: Database> Store<Q, DB> {
-    /// Sends a signal in a transaction of its own. [`store.on(transaction).signal`](crate::OnConnection::signal) has the details.
+    /// Sends a signal in a transaction of its own, which it repeats after a deadlock.
+    /// [`store.on(transaction).signal`](crate::OnConnection::signal) has the details.
     pub async fn signal<J: Signalled<Queue: SameSet<Q>>>(
         &self,
         id: Uuid,
         name: &str,
         value: &J::Signal,
     ) -> Result<SignalReceipt> {
-        let mut tx = self.begin_enqueue(LockWait::Full).await?;
-        let result = self.outbox.signal::<J>(&mut tx, id, name, value).await;
-        self.finish_enqueue(tx, result).await
+        let sending = || async {
+            let mut tx = self.begin_enqueue(LockWait::Full).await?;
+            let result = self.outbox.signal::<J>(&mut tx, id, name, value).await;
+            self.finish_enqueue(tx, result).await
+        };
+        self.tracker.statuses.pool.repeat_while_locked(LockWait::Full, sending).await
     }
 
     /// Lets the deadline of a wait pass now. Returns `false` unless the job waits under this name. It is meant for tests, between two

@@ -71,8 +71,16 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
         let id = store.enqueue(&Task(number, random.u64(..600))).await.unwrap();
         let send = async |value: u8, pause_ms, open_ms, commits| {
             sleep(Duration::from_millis(pause_ms)).await;
-            let mut tx = database.pool.begin().await.unwrap();
-            let receipt = store.on(&mut tx).signal::<Task>(id, NAME, &value).await.unwrap();
+            let (tx, receipt) = loop {
+                let mut tx = database.pool.begin().await.unwrap();
+                match store.on(&mut tx).signal::<Task>(id, NAME, &value).await {
+                    // MySQL ends one of two senders that wait for a third, and SQLite has a busy timeout.
+                    Err(error) if DB::KIND != "postgres" && error.to_string().contains("lock") => {
+                        println!("{error}")
+                    }
+                    receipt => break (tx, receipt.unwrap()),
+                }
+            };
             sleep(Duration::from_millis(open_ms)).await;
             if commits { tx.commit().await } else { tx.rollback().await }.unwrap();
             commits.then_some((value, receipt))
