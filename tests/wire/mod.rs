@@ -130,6 +130,33 @@ fn a_job_with_a_concurrency_has_a_name_that_older_workers_do_not_know() {
     }
 }
 
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = WireQueues::Emails, name = "refund", signal = bool)]
+struct Refund(u8);
+
+#[test]
+fn a_job_with_a_signal_has_a_name_that_older_workers_do_not_know() {
+    let fresh = golden(include_str!("golden/envelope_signals.json"));
+    let asleep = golden(include_str!("golden/envelope_asleep.json"));
+    let no_field = asleep.replace(r#""signals":true,"#, "");
+    for (text, name, takes_signals, wait) in [
+        (fresh, "refund", true, None),
+        (asleep, "refund", true, Some(("approval", 1_700_000_060_000))),
+        (&no_field, "signals:refund", false, None),
+    ] {
+        let envelope = Envelope::from_bytes(text.as_bytes()).unwrap();
+        let retry = envelope.next_attempt();
+        assert_eq!((retry.job_type.as_str(), retry.takes_signals()), (name, takes_signals));
+        assert_eq!(retry.signal_wait().as_ref().map(|it| (it.name.as_str(), it.until_ms)), wait);
+        assert_eq!(envelope.to_bytes(), text.as_bytes());
+    }
+
+    let options = EnqueueOptions::now().job_id(Envelope::from_bytes(fresh.as_bytes()).unwrap().job_id);
+    let mut written = options.into_envelope(&Refund(7)).unwrap().0;
+    written.enqueued_at_ms = 1_700_000_000_000;
+    assert_eq!(String::from_utf8(written.to_bytes()).unwrap(), fresh);
+}
+
 #[test]
 fn a_control_message_has_the_beginning_of_each_pause() {
     let text = golden(include_str!("golden/control_pause.json"));

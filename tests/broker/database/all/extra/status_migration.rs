@@ -1,4 +1,4 @@
-//! Tables of versions 2 to 4, and their migration.
+//! Tables of versions 2 to 5, and their migration.
 
 use std::{
     cell::Cell,
@@ -48,7 +48,7 @@ async fn concurrent_migrations_from_version_2_keep_all_data_and_repeat_safely() 
 
 #[tokio::test]
 async fn the_tools_refuse_tables_of_each_earlier_version_with_the_command_that_migrates_them() {
-    for version in 0..5 {
+    for version in 0..6 {
         let store = with_version(version).await;
         let (cli, _) = Cli::with_broker(&store.url);
         for command in ["outbox", "outbox relay"] {
@@ -113,7 +113,7 @@ async fn writers_pass_a_migration_that_waits_for_an_open_status() {
 }
 
 #[test]
-fn the_scripts_of_versions_3_to_5_never_change() {
+fn the_scripts_of_versions_3_to_6_never_change() {
     use queuey_sqlx::Schema;
     for (script, released) in [
         (Schema::postgres_v3(), include_str!("../../../../wire/golden/tables_3_postgres.sql")),
@@ -125,6 +125,9 @@ fn the_scripts_of_versions_3_to_5_never_change() {
         (Schema::postgres_v5(), include_str!("../../../../wire/golden/tables_5_postgres.sql")),
         (Schema::sqlite_v5(), include_str!("../../../../wire/golden/tables_5_sqlite.sql")),
         (Schema::mysql_v5(), include_str!("../../../../wire/golden/tables_5_mysql.sql")),
+        (Schema::postgres_v6(), include_str!("../../../../wire/golden/tables_6_postgres.sql")),
+        (Schema::sqlite_v6(), include_str!("../../../../wire/golden/tables_6_sqlite.sql")),
+        (Schema::mysql_v6(), include_str!("../../../../wire/golden/tables_6_mysql.sql")),
     ] {
         assert_eq!(script, released);
     }

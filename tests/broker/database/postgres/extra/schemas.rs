@@ -62,18 +62,18 @@ async fn the_first_tables_are_created_in_the_current_schema() {
     let mut store = with_version(0).await;
     add_schema(&mut store).await;
     check_start(&store, store.pool.clone()).await;
-    assert_eq!(count_tables(&store, "app").await, 9);
+    assert_eq!(count_tables(&store, "app").await, 10);
     assert_eq!(count_tables(&store, "public").await, 0);
 }
 
 #[tokio::test]
 async fn the_tables_of_a_later_schema_are_used_and_updated_there() {
-    for version in 1..=4 {
+    for version in 1..=5 {
         let mut store = with_version(version).await;
         add_schema(&mut store).await;
         try_join_all([&store.pool; 3].map(migrate)).await.unwrap();
         assert_eq!(count_tables(&store, "app").await, 0);
-        assert_eq!(count_tables(&store, "public").await, 9);
+        assert_eq!(count_tables(&store, "public").await, 10);
         assert_eq!(store.sql("show search_path").await, ["app,public"]);
         check_migrated(&store).await;
         check_start(&store, store.pool.clone()).await;
@@ -82,7 +82,7 @@ async fn the_tables_of_a_later_schema_are_used_and_updated_there() {
 
 #[tokio::test]
 async fn a_role_without_ddl_rights_starts_only_after_the_migration_and_its_grants() {
-    for version in 0..5 {
+    for version in 0..6 {
         let mut store = with_version(version).await;
         if version > 0 {
             add_schema(&mut store).await;
@@ -100,7 +100,7 @@ async fn a_tenant_gets_its_own_tables_from_a_path_with_only_its_schema() {
     let mut store = with_version(4).await;
     store.sql(r#"create schema "A, b?""#).await;
     migrate(&connect_with(&store.url, r#"set search_path = "A, b?""#)).await.unwrap();
-    assert_eq!(count_tables(&store, "A, b?").await, 9);
+    assert_eq!(count_tables(&store, "A, b?").await, 10);
     store.pool = connect_with(&store.url, r#"set search_path = "A, b?", public"#);
     let (log, _guard) = captured();
     check_start(&store, store.pool.clone()).await;
@@ -109,7 +109,7 @@ async fn a_tenant_gets_its_own_tables_from_a_path_with_only_its_schema() {
 
 #[tokio::test]
 async fn the_relay_of_a_tenant_follows_no_leader_of_other_tables() {
-    let mut store = with_version(5).await;
+    let mut store = with_version(6).await;
     store.sql("create schema app").await;
     let tenant = connect_with(&store.url, "set search_path = app");
     sqlx::raw_sql(sqlx::AssertSqlSafe(scripts()[1..5].concat())).execute(&tenant).await.unwrap();
@@ -119,6 +119,7 @@ async fn the_relay_of_a_tenant_follows_no_leader_of_other_tables() {
     store.pool = connect_with(&store.url, "set search_path = app, public");
     store.sql("insert into queuey_once (name, token, job_id, expires_at) values ('old', '', '', 1)").await;
     let _own = queuey_sqlx::Store::<Work, _>::start(store.pool.clone(), memory().await).await.unwrap();
+    assert_eq!(count_tables(&store, "app").await, 10);
     eventually("the tenant's old row is deleted", async || store.count("queuey_once").await == 0).await;
 }
 
@@ -162,7 +163,7 @@ async fn a_mixture_that_is_no_set_is_refused_with_both_schemas() {
 
 #[tokio::test]
 async fn split_tables_keep_working_with_a_warning() {
-    for (version, tables) in [(3, 6), (4, 4)] {
+    for (version, tables) in [(3, 7), (4, 5)] {
         let mut store = with_version(version).await;
         split(&mut store).await;
         let (log, _guard) = captured();
@@ -172,7 +173,7 @@ async fn split_tables_keep_working_with_a_warning() {
         assert!(names_the_split(&log.text()), "{}", log.text());
 
         store.sql(&repair_script()).await;
-        assert_eq!(count_tables(&store, "public").await, 9);
+        assert_eq!(count_tables(&store, "public").await, 10);
         check_start(&store, store.pool.clone()).await;
         assert_eq!(count_tables(&store, "app").await, 0);
     }
@@ -242,7 +243,7 @@ async fn the_repair_in_the_manual_keeps_the_held_jobs_and_the_keys_of_both_schem
 
 #[tokio::test]
 async fn a_role_without_ddl_rights_starts_on_tables_without_recorded_versions() {
-    let store = with_version(5).await;
+    let store = with_version(6).await;
     store.sql("delete from queuey_schema").await;
     let limited = connect_limited(&store).await;
     check_start(&store, limited.clone()).await;
