@@ -86,7 +86,7 @@ fn check_recovery(timeline: &Timeline<'_>, report: Report<'_>) {
             !detail.starts_with("all ")
                 && !detail.starts_with(BEHIND)
                 && !detail.ends_with("rate is used up")
-                && !detail.contains(r#"with the routing key "user.deleted""#)
+                && !detail.contains("no handler for job `user` with their routing key")
         };
         if let Some(detail) = details(worker, timeline.end - 1).iter().find(is_lasting) {
             report(Rule::Recovery, timeline.end, &[], format!("worker {id} still reports: {detail}"));
