@@ -27,6 +27,7 @@ mod handlerless;
 mod hooks;
 mod imports;
 mod interruptions;
+mod key_pauses;
 mod leases;
 mod missed_leaders;
 mod neighbours;
@@ -38,6 +39,7 @@ mod releases;
 mod replayed_holders;
 mod retry_priorities;
 mod run_now;
+mod signals;
 mod subscriptions;
 mod timed_chains;
 mod turns;
@@ -46,7 +48,7 @@ mod unique_keys;
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 28] = [
+pub(crate) const GENERATORS: [Generator; 30] = [
     cursors::generate,
     exceptions::generate,
     expiry::generate,
@@ -75,6 +77,8 @@ pub(crate) const GENERATORS: [Generator; 28] = [
     channel_limit::generate,
     breakers::generate,
     clears::generate,
+    signals::generate,
+    key_pauses::generate,
 ];
 
 /// Name of each plan that needs the worker of the second application.

@@ -152,7 +152,12 @@ impl SideJob {
 
     /// Returns the value of the first note with this name, if any.
     pub(crate) fn note(&self, name: &str) -> Option<u64> {
-        self.notes.iter().find(|(own, _)| *own == name).map(|(_, value)| *value)
+        self.notes_of(name).next()
+    }
+
+    /// Returns the values of all notes with this name, the oldest first.
+    pub(crate) fn notes_of(&self, name: &str) -> impl Iterator<Item = u64> {
+        self.notes.iter().filter(move |(own, _)| *own == name).map(|(_, value)| *value)
     }
 }
 
