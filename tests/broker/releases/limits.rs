@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The program of the earlier release, with the module that it imports.
-const CODE: &str =
+pub(crate) const CODE: &str =
     concat!(include_str!("limits_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
 static PROGRAM: Program = Program::new("limits_program", CODE, "limits::child_process");
@@ -107,25 +107,25 @@ fn runs(fleet: &Fleet, customer: &str) -> (usize, usize) {
 }
 
 /// The worker and the client of one release.
-struct Processes<'a> {
+pub(crate) struct Processes<'a> {
     fleet: &'a Fleet,
-    worker: Process,
-    client: Process,
+    pub(crate) worker: Process,
+    pub(crate) client: Process,
 }
 
 impl<'a> Processes<'a> {
-    async fn start(fleet: &'a Fleet, release: Release) -> Self {
+    pub(crate) async fn start(fleet: &'a Fleet, release: Release) -> Self {
         let worker = fleet.spawn(release, None);
         until("the worker is built", || !lines(fleet, &worker.name, "built").is_empty()).await;
         Processes { fleet, worker, client: fleet.spawn(release, Some(0)) }
     }
 
-    async fn run(&self, line: &str) {
+    pub(crate) async fn run(&self, line: &str) {
         command(self.fleet, &self.client, line).await;
     }
 
     /// Waits until the jobs with a customer's tag have these states, in alphabetical order.
-    async fn expect(&self, customer: &str, states: &str) {
+    pub(crate) async fn expect(&self, customer: &str, states: &str) {
         eventually(&format!("the jobs of {customer} are {states}"), async || {
             self.run(&format!("list {customer}")).await;
             lines(self.fleet, &self.client.name, "listed").last().is_some_and(|listed| listed == states)
@@ -133,7 +133,7 @@ impl<'a> Processes<'a> {
         .await;
     }
 
-    async fn stop(self) {
+    pub(crate) async fn stop(self) {
         self.fleet.stop(self.client).await;
         self.fleet.stop(self.worker).await;
     }

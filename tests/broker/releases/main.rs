@@ -11,6 +11,8 @@ mod feature_program;
 mod features;
 mod limits_program;
 mod limits;
+mod signals_program;
+mod signals;
 mod unique_keys_program;
 mod unique_keys;
 mod breakers;
