@@ -3,7 +3,9 @@
 use std::{sync::Mutex, time::Duration};
 
 use queuey::{Chain, prelude::*};
-use queuey_sqlx::{Begun, Error, Group, JobState, Progress, Relay, Store, Unique, UniqueJob};
+use queuey_sqlx::{
+    Begun, Error, Group, JobState, Progress, Relay, SignalReceipt, Signals, Store, Unique, UniqueJob,
+};
 use uuid::Uuid;
 
 use crate::{
@@ -24,6 +26,7 @@ macro_rules! with_each_library {
             a_refused_group_leaves_nothing_and_the_next_one_runs
             a_limit_holds_the_surplus
             a_mark_and_a_cursor_commit_with_their_transaction
+            a_signal_commits_with_its_transaction
         );
     )+};
     (@ $name:ident $db:ident $begin:expr; $($case:ident)+) => {
@@ -57,6 +60,10 @@ struct Note {
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Work, name = "export", concurrency = 1, unique)]
 struct Export(u8);
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Work, name = "review", signal = String)]
+struct Review(u8);
 
 fn note(text: &str) -> Note {
     Note { text: text.to_owned() }
@@ -245,4 +252,31 @@ async fn a_mark_and_a_cursor_commit_with_their_transaction<DB: Db>(app: App<DB>)
         *seen.lock().unwrap(),
         [(Begun::First, None), (Begun::First, None), (Begun::AlreadyDone, Some(AWKWARD.to_owned()))]
     );
+}
+
+async fn a_signal_commits_with_its_transaction<DB: Db>(app: App<DB>) {
+    let seen = Arc::new(Mutex::new(Vec::new()));
+    let run = async || {
+        let handler = FnHandler::<Review, _>::with(seen.clone(), async |seen, _, ctx| {
+            let signal = Signals::<Review>::of(&ctx).wait("verdict '?", HOUR).await?;
+            seen.lock().unwrap().push(signal);
+            Ok(())
+        });
+        let worker = app.store.worker().allow_missing_handlers().handler(handler);
+        app.store.run_all(&app.backend, worker).await.unwrap().succeeded
+    };
+    let id = app.store.enqueue(&Review(0)).await.unwrap();
+    assert_eq!(run().await, 0);
+    for (text, commits, receipt, succeeded) in [
+        ("undone", false, SignalReceipt::Woken, 0),
+        (AWKWARD, true, SignalReceipt::Woken, 1),
+        ("late", true, SignalReceipt::AlreadySignalled, 0),
+    ] {
+        let mut tx = app.begin().await;
+        let sent =
+            app.store.on(&mut *tx.connection()).signal::<Review>(id, "verdict '?", &text.to_owned()).await;
+        tx.end(commits).await;
+        assert_eq!((sent.unwrap(), run().await), (receipt, succeeded), "{text}");
+    }
+    assert_eq!(*seen.lock().unwrap(), [Some(AWKWARD.to_owned())]);
 }
