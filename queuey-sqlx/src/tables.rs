@@ -37,7 +37,7 @@ use crate::{
             erasure::erase,
         },
         unique::job_key::JobKey,
-        withdrawal::withdraw,
+        withdrawal::{end_of, withdraw},
     },
     table::{
         groups,
@@ -382,7 +382,9 @@ async fn delete_row(tx: &mut Transaction<'_>, scope: Option<&str>, row: i64) -> 
             return Ok(None);
         }
         for_each_tracked(job, |job, _| {
-            requests.push(StatusRequest::of_job(Identity::new(job, None), Change::Remove));
+            // `Remove` takes the row of a job that has run for a duplicate, but a job returns there to wait for a signal.
+            let change = if job.signal_wait().is_some() { end_of(job) } else { Change::Remove };
+            requests.push(StatusRequest::of_job(Identity::new(job, None), change));
         });
     }
     outbox::delete(tx, &[row]).await?;

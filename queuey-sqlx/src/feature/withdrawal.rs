@@ -111,7 +111,8 @@ async fn end_statuses(tx: &mut Transaction<'_>, scope: Option<&str>, jobs: Vec<&
     Ok(())
 }
 
-fn end_of(job: &Envelope) -> Change {
+/// Returns the change that ends a job which an operator has removed.
+pub(crate) fn end_of(job: &Envelope) -> Change {
     Change::End(Ending {
         by: None,
         is_redelivery: false,
