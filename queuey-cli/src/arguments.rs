@@ -12,6 +12,7 @@ use crate::{
     enqueue::EnqueueArgs,
     exit::EXIT_CODES_HELP,
     job::JobArgs,
+    job_signal::SignalArgs,
     jobs::{EraseArgs, JobsArgs, WaiveArgs},
     options::GlobalOptions,
     outbox::OutboxArgs,
@@ -51,11 +52,11 @@ pub(crate) enum Command {
     /// of each queue
     ///
     /// WAITING includes the LATE rows, which have been due for more than 30 seconds. LAG S is the time for
-    /// which the oldest waiting row has been due. Counting reads the whole table. Only `relay` needs the
+    /// which the oldest waiting row has been due. ASLEEP rows wait for a signal. Counting reads the whole table. Only `relay` needs the
     /// broker
     Outbox(OutboxArgs),
     /// Says where a job is, and why its earlier attempts failed. With `--database`, also shows the status and
-    /// progress of a tracked job or of a group
+    /// progress of a tracked job or of a group, and its waits for signals
     ///
     /// The id of a group needs no broker. A group's bar counts the members that have succeeded or were
     /// discarded. In `--json`, `status` and `group` are null unless the database has them, and the outer
@@ -68,6 +69,12 @@ pub(crate) enum Command {
     /// adds one for `--state`. For the other filters, the command reads up to 50,000 jobs, and exits with 4 if it stops
     /// there. In `--json`, `next` is the value for `--after`
     Jobs(JobsArgs),
+    /// Sends a signal to a job, which ends its wait. Needs `--database`
+    ///
+    /// Exits with 0 if the signal has counted, and with 1 if an earlier signal, the deadline or the job's end has come first. A
+    /// signal that precedes its wait is kept. Only the handler checks the value's type: an unreadable value fails the attempt,
+    /// and another signal replaces it
+    Signal(SignalArgs),
     /// Counts members of groups as discarded, so that `then` can follow without them. Needs `--database`
     ///
     /// Use it for a dead member that doesn't matter, or for one that a purge has removed. Exits with 4 if it
@@ -82,7 +89,10 @@ pub(crate) enum Command {
     ///
     /// The job goes straight to the broker, without the hooks of your producers. A tracked job gets its status from its worker
     Enqueue(EnqueueArgs),
-    /// Lists the rate keys and job types that `JobError::key_limited` or a breaker has paused, up to 1,000 for each queue, and resumes them
+    /// Lists the keys and job types that `JobError::key_limited` or a breaker has paused, up to 1,000 for each queue, and resumes them
+    ///
+    /// With `--database`, also covers the keys of a `concurrency`. Their TYPE is the concurrency group, and they have no QUEUE,
+    /// because their pause applies to the whole queue set. Exits with 4 if the workers or the database are out of reach
     RateKeys(RateKeysArgs),
     /// Cancels jobs by id or by tag
     Cancel(CancelArgs),

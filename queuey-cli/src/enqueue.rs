@@ -1,6 +1,10 @@
 //! `enqueue`, which only an application's own command line can run.
 
-use std::{fs::File, io, path::PathBuf};
+use std::{
+    fs::File,
+    io,
+    path::{Path, PathBuf},
+};
 
 use clap::{Args, builder::NonEmptyStringValueParser};
 use queuey_core::{
@@ -42,7 +46,8 @@ pub(crate) struct EnqueueArgs {
 
 pub(crate) async fn run(args: &EnqueueArgs, context: &Context) -> Result<Exit> {
     let reader = find_type(args, context).map_err(|why| Failure::new(Exit::Usage, sanitize_line(&why)))?;
-    let mut job = read(reader, payload_of(args)?.trim()).map_err(|why| {
+    let payload = read_json(args.new_payload.as_deref(), args.file.as_deref())?;
+    let mut job = read(reader, payload.trim()).map_err(|why| {
         Failure::new(Exit::Usage, sanitize_line(&format!("the payload doesn't fit `{}`: {why}", reader.name)))
     })?;
     args.tag.iter().for_each(|tag| add_tag(&mut job, tag));
@@ -69,10 +74,11 @@ pub(crate) async fn run(args: &EnqueueArgs, context: &Context) -> Result<Exit> {
     Ok(Exit::Done)
 }
 
-fn payload_of(args: &EnqueueArgs) -> Result<String> {
-    let Some(path) = &args.file else {
+/// Returns the text of `file`, or otherwise of `argument`. The file `-` is standard input.
+pub(crate) fn read_json(argument: Option<&str>, file: Option<&Path>) -> Result<String> {
+    let Some(path) = file else {
         // `"$(cat FILE)"` keeps the file's byte-order mark.
-        return Ok(args.new_payload.as_deref().unwrap_or_default().trim_start_matches('\u{feff}').to_owned());
+        return Ok(argument.unwrap_or_default().trim_start_matches('\u{feff}').to_owned());
     };
     let text = if path.as_os_str() == "-" {
         io::read_to_string(as_utf8(io::stdin()))

@@ -26,7 +26,8 @@ use crate::{
     output::sanitize_line,
     signal::unless_interrupted,
     stored_status::{
-        errors_to_json, format_group, format_key, format_status, group_to_json, key_to_json, status_to_json,
+        errors_to_json, format_group, format_key, format_status, format_waits, group_to_json, key_to_json,
+        status_to_json, wait_to_json,
     },
     time::format_epoch_ms,
 };
@@ -43,7 +44,7 @@ pub(crate) struct JobArgs {
     /// needs `--spec` or the management API
     #[arg(long, value_name = "QUEUE")]
     queue: Option<String>,
-    /// Also show the stored answer of a tracked job, which may contain sensitive data
+    /// Also show the stored answer and the values of the signals of a tracked job, which may contain sensitive data
     #[arg(long)]
     payload: bool,
     #[command(flatten)]
@@ -54,7 +55,12 @@ pub(crate) async fn run(args: &JobArgs, context: &Context) -> Result<Exit> {
     let searching = async { FoundJob::search(args.id, &mut Places::open(args, context).await?).await };
     let mut found = unless_interrupted(searching).await?;
     if let Some(row) = &found.row {
-        let reason = if row.state == RowState::Held { ", and waits for a place of its key" } else { "" };
+        let reason = match (row.state, found.stored.describe_key_pause(now_ms())) {
+            (RowState::Held, Some(pause)) => format!(", and {pause}"),
+            (RowState::Held, None) => ", and waits for a place of its key".to_owned(),
+            (RowState::Asleep, _) => ", and waits for a signal".to_owned(),
+            _ => String::new(),
+        };
         found.whereabouts.summary = format!("is in the outbox{reason}; see `queuey outbox show {}`", row.row);
     }
     if let Some(queue) = &args.queue
@@ -181,6 +187,7 @@ fn print(found: &FoundJob, payload: bool, context: &Context) -> Result<()> {
         Some(sanitize_line(&format!("{subject} {} {summary}", whereabouts.id))),
         (!is_group && !found.is_superseded()).then(|| format_details(&object)),
         stored.job.as_ref().map(|job| format_status(job, payload)),
+        (!stored.waits.is_empty()).then(|| format_waits(&stored.waits, payload)),
         stored.held_by.as_ref().map(format_key),
         stored.group.as_ref().map(format_group),
     ];
@@ -191,6 +198,9 @@ fn print(found: &FoundJob, payload: bool, context: &Context) -> Result<()> {
     object["group"] = stored.group.as_ref().map(group_to_json).into();
     if let Some(key) = &stored.held_by {
         object["held_by"] = key_to_json(key);
+    }
+    if !stored.waits.is_empty() {
+        object["waits"] = stored.waits.iter().map(|wait| wait_to_json(wait, payload)).collect();
     }
     context.output.report(&Vec::from_iter(parts.into_iter().flatten()).join("\n"), &object)?;
     print_gaps(gaps);

@@ -71,13 +71,14 @@ pub(crate) async fn list(args: JobsArgs, context: &Context) -> Result<Exit> {
     if page.jobs.is_empty() {
         ensure_outbox_exists(&*tables).await.map_err(database_failure)?;
     }
+    let columns = context.output.with_column(&COLUMNS, "awaited_signal");
     for job in &page.jobs {
         let mut object = to_json(job, args.payload);
         object["next"] = json!(page.next);
         let tags = (!job.tags.is_empty()).then(|| job.tags.join(","));
-        context.output.row_with(&COLUMNS, &object, |row| row["tags"] = tags.into())?;
+        context.output.row_with(&columns, &object, |row| row["tags"] = tags.into())?;
     }
-    context.output.finish_table(&COLUMNS)?;
+    context.output.finish_table(&columns)?;
     match page.next {
         Some(next) if page.has_stopped => {
             message!(

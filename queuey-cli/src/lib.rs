@@ -33,6 +33,7 @@ mod job;
 mod jobs;
 mod rate_keys;
 mod enqueue;
+mod job_signal;
 mod delayed_tags;
 mod tag_counts;
 mod cancel;
@@ -108,6 +109,7 @@ async fn execute(arguments: Arguments, known: Vec<QueueConfig>, audit: &Audit) -
         Command::Outbox(args) => outbox::run(&args, &context).await,
         Command::Job(args) => job::run(&args, &context).await,
         Command::Jobs(args) => unless_interrupted(jobs::list(args, &context)).await,
+        Command::Signal(args) => unless_interrupted(job_signal::run(&args, &context)).await,
         Command::Waive(args) => unless_interrupted(jobs::waive(&args, &context)).await,
         Command::Erase(args) => unless_interrupted(jobs::erase(&args, &context)).await,
         Command::Cancel(args) => cancel::run(&args, &context).await,

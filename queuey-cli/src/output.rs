@@ -83,6 +83,14 @@ impl Output {
         writeln!(io::stdout(), "{}", cells.join("\t"))
     }
 
+    /// Adds a column. In a pipe it is the last, because scripts rely on the positions of the others. On a terminal, the
+    /// last column stays last, because it may be long.
+    pub(crate) fn with_column<'a>(&self, columns: &[&'a str], column: &'a str) -> Vec<&'a str> {
+        let mut all = columns.to_vec();
+        all.insert(columns.len() - usize::from(self.stdout_is_terminal), column);
+        all
+    }
+
     /// Prints the buffered rows, if any, as a table.
     pub(crate) fn finish_table(&self, columns: &[&str]) -> io::Result<()> {
         let rows = std::mem::take(&mut *self.rows.borrow_mut());

@@ -36,8 +36,8 @@ const COLUMNS: [&str; 12] = [
 ];
 
 /// The further columns with `--database`.
-const OUTBOX_COLUMNS: [&str; 5] =
-    ["outbox_waiting", "outbox_late", "outbox_delayed", "outbox_set_aside", "outbox_held"];
+const OUTBOX_COLUMNS: [&str; 6] =
+    ["outbox_waiting", "outbox_late", "outbox_delayed", "outbox_set_aside", "outbox_held", "outbox_asleep"];
 
 /// The columns with `--types`.
 const TYPE_COLUMNS: [&str; 9] =
@@ -260,8 +260,9 @@ impl Row {
             "out_per_s": queue.total.rates.outgoing,
         });
         if has_database {
-            let counts =
-                self.outbox.map(|rows| [rows.waiting, rows.late, rows.delayed, rows.set_aside, rows.held]);
+            let counts = self
+                .outbox
+                .map(|rows| [rows.waiting, rows.late, rows.delayed, rows.set_aside, rows.held, rows.asleep]);
             for (index, column) in OUTBOX_COLUMNS.into_iter().enumerate() {
                 object[column] = counts.map(|counts| counts[index]).into();
             }

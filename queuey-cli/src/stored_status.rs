@@ -3,7 +3,7 @@
 use queuey_core::{
     AttemptError,
     outbox::{Blocker, LimitedKey},
-    status::{Fraction, GroupStatus, Status},
+    status::{Fraction, GroupStatus, Status, WaitStatus},
 };
 use serde_json::{Value, json};
 
@@ -21,11 +21,29 @@ pub(crate) fn status_to_json(status: &Status, payload: bool) -> Value {
     if let Some(reason) = &status.wait_reason {
         object["wait_reason"] = json!(reason);
     }
+    if let Some(name) = &status.awaited_signal {
+        object["awaited_signal"] = json!(name);
+    }
     if payload {
         // Keep the answer as a string, because parsing it could round large numbers.
         object["answer"] = status.answer.as_ref().map(|answer| answer.get()).into();
     }
     object
+}
+
+/// Converts a wait to its `--json` object. Includes the value, as JSON text, only if `payload` is set.
+pub(crate) fn wait_to_json(wait: &WaitStatus, payload: bool) -> Value {
+    let mut object = json!({ "name": wait.name, "outcome": wait.outcome, "deadline": wait.deadline_ms.and_then(format_epoch_ms) });
+    if payload {
+        object["value"] = json!(wait.value);
+    }
+    object
+}
+
+/// Formats the waits of a job as lines that start with `wait.1.`, `wait.2.` and so on.
+pub(crate) fn format_waits(waits: &[WaitStatus], payload: bool) -> String {
+    let format = |(wait, number)| with_prefix(&format!("wait.{number}"), &wait_to_json(wait, payload));
+    Vec::from_iter(waits.iter().zip(1_u32..).map(format)).join("\n")
 }
 
 pub(crate) fn errors_to_json(errors: &[AttemptError]) -> Value {
@@ -41,6 +59,8 @@ pub(crate) fn key_to_json(key: &LimitedKey) -> Value {
     json!({
         "group": key.group, "key": key.key, "limit": key.limit, "running": key.running,
         "interrupted": key.interrupted, "waited_s": key.waited.map(|waited| waited.as_secs()), "blockers": Vec::from_iter(blockers),
+        "paused_until": key.pause.as_ref().and_then(|pause| format_epoch_ms(pause.until_ms)),
+        "pause_reason": key.pause.as_ref().map(|pause| &pause.reason),
     })
 }
 

@@ -14,7 +14,7 @@ use axum::{
 };
 use futures_util::stream;
 use queuey_core::{Pause, backend::now_ms, cancel::cancel_jobs};
-use queuey_ops::{Fleet, RemovalMeans, check_edit, describe_time};
+use queuey_ops::{Fleet, RemovalMeans, check_edit, describe_receipt, describe_time};
 use queuey_syntax::auxiliary::DEAD_SUFFIX;
 use serde_json::{json, value::RawValue};
 use tokio::sync::mpsc;
@@ -72,6 +72,7 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route("/delete", post(delete))
         .route("/stop", post(stop))
         .route("/cancel", post(cancel))
+        .route("/signal", post(signal))
         .route("/waive", post(waive))
         .route("/pause", post(pause))
         .route("/resume", post(resume))
@@ -83,6 +84,7 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route("/delayed/stop", post(stop_delayed))
         .route("/jobs/counts", get(job_counts))
         .route("/outbox/limit", post(set_limit))
+        .route("/outbox/resume", post(resume_stored_key))
         .route("/outbox", get(outbox))
         .route("/outbox/put-back", post(put_row_back))
         .route("/outbox/delete", post(delete_row))
@@ -167,8 +169,9 @@ fn changed(result: String) -> Response {
 }
 
 async fn stop(app: App, form: String) -> Result<Response> {
-    let Operation { queue, by, .. } = app.dead.stop(Params::only(&form, "id")?)?;
-    Ok(changed(format!("the operation of {by} on {queue} ends after its current batch")))
+    let Operation { queue, by, finished_ms, .. } = app.dead.stop(Params::only(&form, "id")?)?;
+    let effect = if finished_ms.is_some() { "had already ended" } else { "ends after its current batch" };
+    Ok(changed(format!("the operation of {by} on {queue} {effect}")))
 }
 
 async fn cancel(app: App, form: String) -> Result<StatusCode> {
@@ -279,6 +282,18 @@ async fn set_limit(app: App, form: String) -> Result<Response> {
     let result = app.outbox()?.set_limit(&form).await?;
     app.forget_health().await;
     Ok(changed(result))
+}
+
+async fn resume_stored_key(app: App, form: String) -> Result<Response> {
+    let result = app.outbox()?.resume_key(&form).await;
+    tokio::join!(app.forget_overview(), app.forget_health());
+    result.map(changed)
+}
+
+async fn signal(app: App, form: String) -> Result<Response> {
+    let receipt = app.outbox()?.signal(&form).await?;
+    Ok((Extension(Outcome(describe_receipt(receipt))), to_json(&json!({ "receipt": receipt })))
+        .into_response())
 }
 
 async fn job_counts(app: App) -> Result<Response> {

@@ -98,10 +98,11 @@ pub(crate) async fn log_changes(operator: &Operator, request: Request, next: Nex
     }
 }
 
-/// Lists the parameters of a form, without the text of a payload.
+/// Lists the parameters of a form, without the text of a payload or of a signal.
 fn describe_form(form: &str) -> String {
     let describe = |(name, value): (String, String)| match &*name {
         "new_payload" => "with a new payload".to_owned(),
+        "value" => "with a value".to_owned(),
         "new_order_key" => "with an order key".to_owned(),
         _ => format!("{name}: {value}"),
     };

@@ -129,7 +129,7 @@ impl Hidden {
 
     /// Removes the hidden parts of a stored status, and converts its answer to JSON text. The answer loses the same
     /// fields as a payload. The errors lose their texts, because no stored cause marks the errors of a parser.
-    /// Tags are hidden like keys.
+    /// Tags and the name of a wait are hidden like keys.
     pub(crate) fn status(&self, mut status: Status) -> Status<String> {
         for error in status.errors.iter_mut().filter(|_| !self.is_empty()) {
             PLACEHOLDER.clone_into(&mut error.message);
@@ -138,6 +138,7 @@ impl Hidden {
             status.tags.fill(PLACEHOLDER.to_owned());
         }
         status.wait_reason = status.wait_reason.map(|reason| self.text(&reason));
+        status.awaited_signal = status.awaited_signal.map(|name| self.text(&name));
         let answer = status.answer.as_deref().map(|answer| self.payload(answer).into_owned());
         status.with_answer(answer)
     }

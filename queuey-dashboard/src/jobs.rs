@@ -17,7 +17,12 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use crate::{cache::Cache, dead::lookup::Lookup, hidden::Hidden, outbox::Limit};
+use crate::{
+    cache::Cache,
+    dead::lookup::Lookup,
+    hidden::Hidden,
+    outbox::{Limit, Wait},
+};
 
 /// Maximum number of jobs on the page of running jobs.
 const MAX_RUNNING: usize = 200;
@@ -60,6 +65,9 @@ pub(crate) struct JobView {
     /// The key for which the job is held.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) held_by: Option<Limit>,
+    /// The waits and the signals of the job.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) waits: Vec<Wait>,
     /// The follow-ups of the group with the id.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) follow_ups: Vec<FollowUpStatus>,
@@ -114,6 +122,7 @@ impl JobView {
             is_searching,
             missing: gaps,
             held_by: stored.held_by.as_ref().map(|key| Limit::of(key, hidden)),
+            waits: stored.waits.iter().map(|wait| Wait::of(wait, hidden)).collect(),
             status: stored.job.map(|status| hidden.status(status)),
             group: stored.group,
             follow_ups: Vec::new(),

@@ -17,7 +17,7 @@ use crate::{
     failure::{Failure, Result},
     format::counted,
     hidden::Hidden,
-    outbox::Outbox,
+    outbox::{Limit, Outbox},
     workers::{Roster, Workers},
 };
 
@@ -26,6 +26,9 @@ pub(crate) struct Overview {
     pub(crate) queues: Vec<Queue>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) paused_keys: Vec<RatePause>,
+    /// The keys of a concurrency that handlers have paused.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) paused_limits: Vec<Limit>,
     /// Sentences that name the unavailable figures, with the reason.
     pub(crate) missing: Vec<String>,
     /// The time of the outbox's figures. `None` without a survey of the database.
@@ -131,10 +134,15 @@ pub(crate) async fn load(
     broker.ensure_connected().await?;
     let mut stuck_rows = 0;
     let mut outbox_read_ms = None;
+    let mut paused_limits = Vec::new();
     if let Some(Ok(rows)) = &rows {
         outbox_read_ms = Some(rows.read_ms);
         survey.add_outbox(rows);
         stuck_rows = rows.queues.iter().map(|rows| rows.late + rows.set_aside).sum();
+        // A pause may have ended since the survey.
+        let paused =
+            rows.keys.iter().filter(|key| key.pause.as_ref().is_some_and(|pause| pause.until_ms > now_ms()));
+        paused_limits.extend(paused.map(|key| Limit::of(key, hidden)));
     }
 
     let mut workers = Workers::new(&survey.logs, roster.update(&survey.logs, now_ms()), hidden);
@@ -157,6 +165,7 @@ pub(crate) async fn load(
     let pauses = paused_keys(&survey.logs.reports);
     Ok(Overview {
         missing,
+        paused_limits,
         outbox_read_ms,
         missing_queues,
         workers,
@@ -321,12 +330,12 @@ impl RatePause {
 
     fn new(queue: String, pause: PausedKey, hidden: &Hidden) -> Self {
         RatePause {
-            // A breaker has no hashes.
+            // Only the key of a rate has hashes.
             name: hidden.mask((
                 &queue,
                 &pause.job_type,
                 &pause.hashes,
-                pause.is_breaker.then_some(&pause.key),
+                pause.hashes.is_empty().then_some(&pause.key),
             )),
             queue,
             job_type: pause.job_type.clone(),
@@ -337,5 +346,21 @@ impl RatePause {
             wait_ms: pause.wait_ms,
             pause,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_keys_that_a_worker_has_paused_without_a_rate_have_their_own_buttons() {
+        let hidden = Hidden::default();
+        let [one, other] = ["acme", "zenith"].map(|key| {
+            let mut pause = PausedKey::default();
+            pause.key = key.to_owned();
+            RatePause::new("calls".to_owned(), pause, &hidden).name
+        });
+        assert_ne!(one, other);
     }
 }

@@ -202,12 +202,14 @@ impl Dashboard {
     /// | `GET /export`, `POST /delete` | `queue`, `limit`, filters |
     /// | `POST /replay` | `queue`, `limit`, filters, `rate`; `new_payload` or `new_order_key` with `id` and `limit=1` |
     /// | `POST /cancel` | `id`, and the `log` of a listed job |
+    /// | `POST /signal` | `id` of a job, the JSON `value`, and the `name` unless the job has exactly one open wait; returns the `receipt`, or 409 if the signal did not count |
     /// | `POST /waive` | `id` of a member |
     /// | `POST /stop`, `/drain` | `id` of the operation or worker |
     /// | `POST /pause`, `/resume` | `queue`; for a pause also `minutes` and `why` |
     /// | `GET /outbox` | `key`, to search for a unique key or a key with a concurrency |
     /// | `POST /outbox/put-back`, `/outbox/delete` | `row`, which must be set aside |
     /// | `POST /outbox/limit` | `name` of a listed key, and `limit`; without it, the limit of the job type applies again |
+    /// | `POST /outbox/resume` | `name` of a listed key that a handler has paused |
     /// | `POST /outbox/release` | `name` and `id` of a listed unique key |
     ///
     /// An export, a deletion and a replay require `limit`. The filters are `id`, `type`, `tag`, `cause`, `reason`,

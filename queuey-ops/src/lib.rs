@@ -70,6 +70,7 @@ pub use {
     store::outbox::{
         count_outbox_rows, describe_database_error, ensure_outbox_exists, find_outbox_row, visit_outbox_rows,
     },
+    store::signal::{Signal, SignalError, describe_receipt, takes_signal},
     store::status::{describe_group, describe_status},
     store::tagged::{count_tagged, list_jobs},
     time::{describe_time, format_duration, parse_future_time, parse_time},

@@ -64,7 +64,7 @@ async fn find(tables: &dyn OutboxTables, change: Change<'_>, selection: &Selecti
         (Change::PutBack(None), _) => {
             return Err(Failure::new(
                 Exit::Usage,
-                "waiting and delayed rows can be put back only with `--to`",
+                "rows that are not set aside can be put back only with `--to`",
             ));
         }
         (_, state) => state.map(RowState::from),

@@ -42,13 +42,14 @@ pub(super) struct LimitArgs {
 pub(super) async fn list(database: &Database, context: &Context) -> Result<Exit> {
     let keys = database.survey().await?.keys;
     if keys.is_empty() {
-        message!("no key holds a job or has its own limit");
+        message!("no key holds a job or has its own limit or a pause");
     }
     let mut columns = COLUMNS.to_vec();
     // Scripts rely on the columns in a pipe.
     if context.output.stdout_is_terminal {
         columns.insert(COLUMNS.len() - 1, "waited_s");
     }
+    let columns = context.output.with_column(&columns, "paused_until");
     context.output.list(&columns, keys.iter().map(to_json))?;
     Ok(Exit::Done)
 }

@@ -3,7 +3,10 @@
 use std::ops::ControlFlow;
 
 use clap::Args;
-use queuey_core::outbox::{QueueRows, RowFilter, RowState, StoredRow};
+use queuey_core::{
+    Envelope,
+    outbox::{QueueRows, RowFilter, RowState, StoredRow},
+};
 use queuey_ops::visit_outbox_rows;
 use serde_json::{Value, json};
 
@@ -49,10 +52,11 @@ pub(super) async fn count(database: &Database, context: &Context) -> Result<Exit
         json!({
             "queue": unless_empty(&rows.queue), "scope": unless_empty(&rows.scope), "waiting": rows.waiting,
             "late": rows.late, "delayed": rows.delayed, "set_aside": rows.set_aside, "lag_s": rows.lag.as_secs(),
-            "held": rows.held, "error": rows.error,
+            "held": rows.held, "asleep": rows.asleep, "error": rows.error,
         })
     };
-    context.output.list(&COUNT_COLUMNS, survey.queues.iter().map(to_json))?;
+    let columns = context.output.with_column(&COUNT_COLUMNS, "asleep");
+    context.output.list(&columns, survey.queues.iter().map(to_json))?;
     Ok(Exit::Done)
 }
 
@@ -60,6 +64,7 @@ pub(super) async fn list(args: &ListArgs, database: &Database, context: &Context
     let mut filter = RowFilter::default();
     (filter.queue, filter.state) = (args.queue.clone(), args.state.map(RowState::from));
     filter.limit = args.key.is_none().then_some(args.limit.saturating_add(1));
+    let columns = context.output.with_column(&ROW_COLUMNS, "awaited_signal");
     let (mut seen, mut printed) = (0, Ok(()));
     let visit = |row: StoredRow| {
         let key = row.envelope.as_ref().and_then(|job| Some(job.key_limit()?.key));
@@ -70,11 +75,11 @@ pub(super) async fn list(args: &ListArgs, database: &Database, context: &Context
         if seen > u64::from(args.limit) {
             return ControlFlow::Break(());
         }
-        printed = context.output.row(&ROW_COLUMNS, &row_to_json(&row));
+        printed = context.output.row(&columns, &row_to_json(&row));
         if printed.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
     visit_outbox_rows(&*database.tables().await?, filter, visit).await.map_err(database_failure)?;
-    printed.and_then(|()| context.output.finish_table(&ROW_COLUMNS))?;
+    printed.and_then(|()| context.output.finish_table(&columns))?;
     if seen == 0 {
         message!("no rows match");
     } else if seen > u64::from(args.limit) {
@@ -116,15 +121,18 @@ fn row_to_json(row: &StoredRow) -> Value {
         RowState::Delayed => "delayed",
         RowState::SetAside => "set_aside",
         RowState::Held => "held",
+        RowState::Asleep => "asleep",
         _ => "waiting",
     };
+    let wait = job.filter(|_| row.state == RowState::Asleep).and_then(Envelope::signal_wait);
     json!({
         "row": row.row, "queue": job.map(|job| &job.queue), "scope": unless_empty(&row.scope), "state": state,
         "type": job.map(|job| &job.job_type), "id": job.map(|job| job.job_id),
         "due_at": row.due.and_then(format_time), "tries": row.tries, "error": row.error,
+        "awaited_signal": wait.map(|wait| wait.name),
     })
 }
 
-pub(super) fn unless_empty(text: &str) -> Option<&str> {
+pub(crate) fn unless_empty(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
 }

@@ -12,6 +12,7 @@ mod limits;
 mod scripts;
 
 pub(crate) use keys::release_cancelled;
+pub(crate) use list::unless_empty;
 pub(crate) use select::ensure_one_scope;
 
 use crate::{
@@ -30,6 +31,8 @@ pub(crate) struct OutboxArgs {
 #[derive(Debug, Subcommand)]
 enum OutboxCommand {
     /// Lists rows, the oldest first
+    ///
+    /// A row that is `asleep` waits for a signal, and its DUE AT is the deadline
     Ls(list::ListArgs),
     /// Shows a row
     Show {
@@ -46,8 +49,8 @@ enum OutboxCommand {
     PutBack {
         #[command(flatten)]
         selection: select::Selection,
-        /// Address the jobs to this queue. Jobs with an order key lose their order. This also changes waiting
-        /// and delayed rows
+        /// Address the jobs to this queue. Jobs with an order key lose their order. This also changes the rows
+        /// that are not set aside
         #[arg(long, value_name = "QUEUE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
         to: Option<String>,
     },
@@ -62,9 +65,9 @@ enum OutboxCommand {
     Keys(keys::KeysArgs),
     /// Frees a unique key, so that the next enqueue creates a job
     Release(keys::ReleaseArgs),
-    /// Lists the keys of `concurrency` that hold the most jobs, and those that have their own limit
+    /// Lists the keys of `concurrency` that hold the most jobs, and those that have their own limit or a pause
     ///
-    /// Lists at most 1,000 keys of each kind
+    /// Lists at most 1,000 keys of each kind. `queuey rate-keys` has the reasons of the pauses, and ends them
     Limits,
     /// Sets the number of jobs that run at once for a key
     Limit(limits::LimitArgs),

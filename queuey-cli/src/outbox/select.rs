@@ -34,6 +34,7 @@ pub(super) enum State {
     #[value(alias = "set_aside")]
     SetAside,
     Held,
+    Asleep,
 }
 
 impl From<State> for RowState {
@@ -43,6 +44,7 @@ impl From<State> for RowState {
             State::Delayed => RowState::Delayed,
             State::SetAside => RowState::SetAside,
             State::Held => RowState::Held,
+            State::Asleep => RowState::Asleep,
         }
     }
 }

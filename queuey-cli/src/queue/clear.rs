@@ -72,7 +72,7 @@ async fn prepare(args: &ClearArgs, until: SystemTime, context: &Context) -> Resu
     }
     let object = json!({
         "dry_run": true, "until": format_time(until), "ready": counts.ready, "delayed": counts.delayed,
-        "held": counts.held, "set_aside": counts.set_aside,
+        "held": counts.held, "asleep": counts.asleep, "set_aside": counts.set_aside,
     });
     context.output.report(&format!("would remove {subject}"), &object)?;
     Ok(None)
@@ -112,7 +112,7 @@ fn describe(counts: &QueueCounts) -> String {
     let number = |jobs: Option<u64>| jobs.map_or_else(|| "an unknown number".to_owned(), format_count);
     let mut parts =
         vec![format!("{} ready", number(counts.ready)), format!("{} delayed", number(counts.delayed))];
-    for (jobs, state) in [(counts.held, "held"), (counts.set_aside, "set aside")] {
+    for (jobs, state) in [(counts.held, "held"), (counts.asleep, "asleep"), (counts.set_aside, "set aside")] {
         if let Some(jobs @ 1..) = jobs {
             parts.push(format!("{} {state}", format_count(jobs)));
         }

@@ -65,7 +65,7 @@ pub(crate) enum QueueCommand {
         /// The queue, such as myapp.emails
         queue: String,
         /// Wait until no job is ready, in flight or delayed in place. Jobs in delay queues are ignored.
-        /// With `--database`, also wait for all outbox rows of the queue
+        /// With `--database`, also wait for all outbox rows of the queue, including the jobs that wait for a signal
         #[arg(long, required = true)]
         empty: bool,
         /// Exit with code 3 after this time: 30s, 10m

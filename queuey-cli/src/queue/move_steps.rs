@@ -17,7 +17,7 @@ pub(crate) struct MoveArgs {
     pub(super) from: String,
     /// The destination queue, which must exist. `FROM.parked` is created if it is missing, and no worker consumes it
     pub(super) to: String,
-    /// Also move delayed jobs, keeping their remaining delay. Needs the management API
+    /// Also move delayed jobs, keeping their remaining delay, and with `--database` those that wait for a signal. Needs the management API
     #[arg(long)]
     pub(super) holds: bool,
     /// The maximum rate: 50/s, 100/m, 10/h

@@ -75,7 +75,7 @@ pub(crate) async fn run(args: &RetireArgs, context: &Context) -> Result<Exit> {
 fn describe_rows(queue: &str, rows: u64) -> String {
     let (from, to) = shard_owner(queue).map_or((queue, "NEW_QUEUE"), |owner| (owner, owner));
     format!(
-        "the outbox has {} {} for it; wait for the relay, or run `queuey outbox put-back --queue {from} --all --to {to}`",
+        "the outbox has {} {} for it; wait until their jobs have run, or run `queuey outbox put-back --queue {from} --all --to {to}`",
         format_count(rows),
         if rows == 1 { "row" } else { "rows" }
     )

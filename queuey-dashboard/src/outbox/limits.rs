@@ -1,8 +1,8 @@
-//! The keys of the jobs with a concurrency, and the change of their limits.
+//! The keys of the jobs with a concurrency, and the changes of their limits and pauses.
 
 use queuey_core::{
     Concurrency,
-    outbox::{Blocker, LimitedKey},
+    outbox::{Blocker, KeyPause, LimitedKey},
 };
 use serde::Serialize;
 
@@ -35,6 +35,11 @@ pub(crate) struct Limit {
     /// The parameters of a change, with the present limit.
     #[serde(skip)]
     pub(crate) params: Params,
+    /// The pause that a handler has requested.
+    pub(crate) pause: Option<KeyPause>,
+    /// The parameters that end this pause.
+    #[serde(skip)]
+    pub(crate) resume_params: Params,
 }
 
 impl Outbox {
@@ -57,16 +62,7 @@ impl Outbox {
             )));
         }
         let unknown = || Failure::not_found("this key no longer holds jobs; reload the page");
-        let is_named = |key: &&LimitedKey| self.hidden.mask(&key.id) == name;
-        let text = match text.filter(|_| self.hidden.is_empty()) {
-            Some(text) => text,
-            None => {
-                self.survey.clear().await;
-                self.survey().await?.keys.iter().find(is_named).ok_or_else(unknown)?.key.clone()
-            }
-        };
-        let keys = in_time(self.tables.limited_keys(None, &text)).await?;
-        let key = keys.iter().find(is_named).ok_or_else(unknown)?;
+        let key = &self.find_key(&name, text).await?.ok_or_else(unknown)?;
         shown.ensure(&own_limit(key), || match own_limit(key) {
             Some(limit) => format!("the limit of this key was set to {limit}"),
             None => "this key has got the limit of its job type back".to_owned(),
@@ -77,19 +73,56 @@ impl Outbox {
             .then(|| format!("changed the key '{}' of {}", self.hidden.text(&key.key), key.group))
             .ok_or_else(unknown)
     }
+
+    /// Ends the pause of a key, which the parameters name as for a limit. Returns the result for the log.
+    pub(crate) async fn resume_key(&self, form: &str) -> Result<String> {
+        let (name, text, shown): (String, Option<String>, _) = Params::read(form, |params| {
+            Ok((params.require("name")?, params.take("key")?, ShownState::take(params)?))
+        })?;
+        let ended = || Failure::not_found("this key is no longer paused");
+        // The page reloads after a refusal too.
+        self.survey.clear().await;
+        let key = self.find_key(&name, text).await?.ok_or_else(ended)?;
+        let pause = key.pause.as_ref().ok_or_else(ended)?;
+        shown.ensure(&pause_end(&key), || {
+            format!("the key was paused again: {}", self.hidden.text(&pause.reason))
+        })?;
+        let was_paused = in_time(self.tables.resume_key(&key)).await?;
+        self.survey.clear().await;
+        was_paused
+            .then(|| format!("resumed the key '{}' of {}", self.hidden.text(&key.key), key.group))
+            .ok_or_else(ended)
+    }
+
+    /// Reads the present state of the key with this name in requests. Without its `text`, finds only a key of the survey.
+    async fn find_key(&self, name: &str, text: Option<String>) -> Result<Option<LimitedKey>> {
+        let is_named = |key: &LimitedKey| self.hidden.mask(&key.id) == name;
+        let mut text = text.filter(|_| self.hidden.is_empty());
+        if text.is_none() {
+            self.survey.clear().await;
+            text = self.survey().await?.keys.iter().find(|key| is_named(key)).map(|key| key.key.clone());
+        }
+        let Some(text) = text else { return Ok(None) };
+        Ok(in_time(self.tables.limited_keys(None, &text)).await?.into_iter().find(is_named))
+    }
 }
 
 impl Limit {
     pub(crate) fn of(key: &LimitedKey, hidden: &Hidden) -> Self {
         let name = hidden.mask(key.id.clone());
-        let params = Params::default()
-            .with("name", &name)
-            .with("key", if hidden.is_empty() { &key.key } else { "" })
+        let named =
+            Params::default().with("name", &name).with("key", if hidden.is_empty() { &key.key } else { "" });
+        let params = named
             .with("limit", &own_limit(key).map(|limit| limit.to_string()).unwrap_or_default())
             .showing(&own_limit(key));
         Limit {
             name,
             params,
+            pause: key
+                .pause
+                .as_ref()
+                .map(|pause| KeyPause { until_ms: pause.until_ms, reason: hidden.text(&pause.reason) }),
+            resume_params: named.showing(&pause_end(key)),
             scope: key.scope.clone(),
             set: key.set.clone(),
             group: key.group.clone(),
@@ -104,6 +137,10 @@ impl Limit {
             blockers: key.blockers.clone(),
         }
     }
+}
+
+fn pause_end(key: &LimitedKey) -> Option<u64> {
+    key.pause.as_ref().map(|pause| pause.until_ms)
 }
 
 fn own_limit(key: &LimitedKey) -> Option<u32> {

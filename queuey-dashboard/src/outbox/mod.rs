@@ -24,8 +24,10 @@ use crate::{
 };
 
 mod limits;
+mod signals;
 
 pub(crate) use limits::Limit;
+pub(crate) use signals::{SleepingRow, Wait};
 
 /// Maximum number of rows, of keys, and of groups in a view.
 pub(crate) const MAX_LISTED: u32 = 100;
@@ -61,8 +63,10 @@ pub(crate) struct OutboxView {
     pub(crate) queues: Vec<Counts>,
     /// The oldest rows that are set aside.
     pub(crate) set_aside: Vec<Row>,
+    /// The oldest rows that wait for a signal.
+    pub(crate) asleep: Vec<SleepingRow>,
     pub(crate) keys: Vec<Key>,
-    /// The keys that hold the most jobs and those that have their own limit, or else the keys with the searched text.
+    /// The keys that hold the most jobs and those that have their own limit or a pause, or else the keys with the searched text.
     pub(crate) limits: Vec<Limit>,
 }
 
@@ -97,6 +101,7 @@ pub(crate) struct Counts {
     pub(crate) late: u64,
     pub(crate) delayed: u64,
     pub(crate) held: u64,
+    pub(crate) asleep: u64,
     pub(crate) set_aside: u64,
     pub(crate) lag_ms: u64,
     pub(crate) error: Option<String>,
@@ -164,7 +169,10 @@ impl Outbox {
         };
         let (rows, unique, limits) =
             tokio::try_join!(in_time(self.tables.rows(&rows)), in_time(self.tables.keys(&keys)), limits)?;
+        let has_sleepers = survey.queues.iter().any(|rows| rows.asleep > 0);
+        let asleep = if has_sleepers { self.sleeping_rows().await? } else { Vec::new() };
         Ok(survey.with(OutboxView {
+            asleep,
             queues: survey.queues.iter().map(to_counts).collect(),
             set_aside: rows.into_iter().map(to_row).collect(),
             keys: unique.into_iter().map(|key| to_key(self.shown(key))).collect(),
@@ -310,8 +318,20 @@ async fn within<T>(limit: Duration, request: TablesReply<'_, T>) -> Result<T> {
 }
 
 fn to_counts(rows: &QueueRows) -> Counts {
-    let QueueRows { queue, scope, waiting, late, delayed, held, set_aside, lag, error, .. } = rows.clone();
-    Counts { queue, scope, waiting, late, delayed, held, set_aside, lag_ms: lag.as_millis() as u64, error }
+    let QueueRows { queue, scope, waiting, late, delayed, held, asleep, set_aside, lag, error, .. } =
+        rows.clone();
+    Counts {
+        queue,
+        scope,
+        waiting,
+        late,
+        delayed,
+        held,
+        asleep,
+        set_aside,
+        lag_ms: lag.as_millis() as u64,
+        error,
+    }
 }
 
 fn to_row(row: StoredRow) -> Row {

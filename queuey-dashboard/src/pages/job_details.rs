@@ -9,7 +9,7 @@ use queuey_ops::{Place, Whereabouts};
 use uuid::Uuid;
 
 use super::{
-    group_table, key_tables,
+    group_table, key_tables, wait_table,
     widgets::{
         Action, attempt_errors, badge, dead_url, delayed_url, error_list, heading, job_state, job_url,
         jobs_url, notice, pause_warning, progress_bar, sentence, time,
@@ -46,6 +46,7 @@ pub(super) fn render(view: &JobView, access: Access) -> Markup {
                 (attempt_errors(&job.earlier_errors))
             }
         }
+        @if let Some(status) = status { (wait_table::render(status, &view.waits, access)) }
         @if let Some(key) = &view.held_by { (key_tables::held_by(key, access)) }
         @if let Some(group) = &view.group {
             section #member-of { h2 { "Group" } div .card.details { (group_table::render_link(group)) } }
@@ -174,7 +175,10 @@ fn actions(view: &JobView, access: Access) -> Markup {
         view.status.as_ref().is_some_and(|status| status.state.is_final() && status.state != JobState::Dead);
     let can_cancel =
         access == Access::Write && job.is_cancellable() && job.cancelled_ms.is_none() && !has_ended;
-    let due_ms = view.status.as_ref().map_or(job.due_ms, |status| status.due_at_ms);
+    let due_ms = view
+        .status
+        .as_ref()
+        .map_or(job.due_ms, |status| status.due_at_ms.filter(|_| status.awaited_signal.is_none()));
     let queue = job.queue.as_ref().or(view.status.as_ref().map(|status| &status.queue));
     let job_type = job.job_type.as_ref().or(view.status.as_ref().map(|status| &status.job_type));
     html! {
@@ -195,6 +199,8 @@ fn facts(view: &JobView) -> Markup {
     let none = Whereabouts::default();
     let job = if view.is_superseded { &none } else { &view.job };
     let attempt = job.attempt.or(status.map(|status| status.attempt).filter(|attempt| *attempt > 0));
+    let awaited = status.and_then(|status| status.awaited_signal.as_ref());
+    let reason = status.and_then(|status| status.wait_reason.as_ref()).filter(|_| awaited.is_none());
     let facts = [
         ("Stored state", status.filter(|_| !view.is_superseded).map(stored_state)),
         ("Job type", job.job_type.as_ref().or(status.map(|status| &status.job_type)).map(Render::render)),
@@ -208,8 +214,12 @@ fn facts(view: &JobView) -> Markup {
         ("Latest start", status.and_then(|status| status.started_at_ms).map(time)),
         ("Since", job.since_ms.map(time)),
         ("Last change", status.map(|status| time(status.updated_at_ms))),
-        ("Due", job.due_ms.or(status.and_then(|status| status.due_at_ms)).map(time)),
-        ("Deferred because", status.and_then(|status| status.wait_reason.as_ref()).map(Render::render)),
+        ("Waits for the signal", awaited.map(Render::render)),
+        (
+            if awaited.is_some() { "Deadline" } else { "Due" },
+            job.due_ms.or(status.and_then(|status| status.due_at_ms)).map(time),
+        ),
+        ("Deferred because", reason.map(Render::render)),
         ("Cancelled", job.cancelled_ms.map(time)),
     ];
     html! { @for (name, value) in facts { @if let Some(value) = value { dt { (name) } dd { (value) } } } }

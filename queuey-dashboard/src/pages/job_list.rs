@@ -137,9 +137,17 @@ fn row(job: &Status<String>, overview: Option<&Overview>, access: Access) -> [Ma
             small { (job_link(job.id)) }
             @if !job.tags.is_empty() { small { (tag_links(&job.tags)) } }
         },
-        html! { (stored_state(job)) @if job.attempt > 1 { small { "attempt " (job.attempt) } } @if let Some(reason) = &job.wait_reason { small { (reason) } } },
+        html! {
+            (stored_state(job))
+            @if job.attempt > 1 { small { "attempt " (job.attempt) } }
+            @if let Some(name) = &job.awaited_signal {
+                small { "for the signal " (name) }
+            } @else if let Some(reason) = &job.wait_reason {
+                small { (reason) }
+            }
+        },
         job.errors.last().map_or_else(|| muted("–"), |error| error.message.render()),
-        job.due_at_ms.map_or_else(|| muted("–"), time),
+        html! { (job.due_at_ms.map_or_else(|| muted("–"), time)) @if job.awaited_signal.is_some() { small { "deadline" } } },
         job.enqueued_at_ms.map_or_else(|| muted("–"), time),
         html! {
             @if job.state == JobState::Dead { a .button href=(dead_url(&dead_letter)) { "Dead letter" } " " }

@@ -1,4 +1,4 @@
-//! The keys for which jobs wait: those of a concurrency, and the paused keys of a rate.
+//! The keys for which jobs wait: those of a concurrency, and the paused keys.
 
 use maud::{Markup, Render, html};
 use queuey_core::backend::now_ms;
@@ -6,7 +6,7 @@ use queuey_core::backend::now_ms;
 use super::widgets::{Action, badge, delayed_url, job_link, muted, number, table, time};
 use crate::{
     access::Access,
-    format::{count, duration},
+    format::{count, counted, duration},
     outbox::Limit,
     params::Params,
     queues::RatePause,
@@ -16,7 +16,7 @@ const LIMIT_COLUMNS: [&str; 8] =
     ["Key", "Job or group", ">Held", ">Waited", ">Running", "Blocked by", ">Limit", ">"];
 const PAUSE_COLUMNS: [&str; 6] = ["Key", "Job type", "Reason", ">Paused", ">Resumes", ">"];
 
-/// Maximum number of paused keys on the page.
+/// Maximum number of the paused keys of each kind on the page.
 const MAX_PAUSES: usize = 50;
 
 pub(super) fn limits(keys: &[Limit], access: Access) -> Markup {
@@ -34,13 +34,17 @@ pub(super) fn held_by(key: &Limit, access: Access) -> Markup {
     html! { section #held-by { h2 { "Why it waits" } (table(columns, [row])) } }
 }
 
-pub(super) fn pauses(keys: &[RatePause], access: Access) -> Markup {
+/// Renders the pauses that workers report, and those of the `limits`.
+pub(super) fn pauses(keys: &[RatePause], limits: &[Limit], access: Access) -> Markup {
+    let reported = keys.iter().take(MAX_PAUSES).map(|key| (key.name.clone(), pause(key, access)));
+    let stored =
+        limits.iter().take(MAX_PAUSES).filter_map(|key| Some((key.name.clone(), stored_pause(key, access)?)));
     html! {
         section #paused-keys {
-            @if !keys.is_empty() {
-                h2 { "Paused rate keys and breakers" }
-                (table(PAUSE_COLUMNS, keys.iter().take(MAX_PAUSES).map(|key| (key.name.clone(), pause(key, access)))))
-                @if keys.len() > MAX_PAUSES { small { code { "queuey rate-keys" } " lists more keys." } }
+            @if !keys.is_empty() || !limits.is_empty() {
+                h2 { "Paused keys and breakers" }
+                (table(PAUSE_COLUMNS, reported.chain(stored)))
+                @if keys.len().max(limits.len()) > MAX_PAUSES { small { code { "queuey rate-keys" } " lists more keys." } }
             }
         }
     }
@@ -56,7 +60,7 @@ fn limit(key: &Limit, access: Access) -> [Markup; 8] {
         fields: "places",
     };
     [
-        html! { strong { (name_of(&key.key)) } @if !key.scope.is_empty() { small { "scope " (key.scope) } } },
+        scoped_name(key),
         html! { (key.group) small { (key.set) } },
         number(Some(key.held)),
         key.waited_ms.map_or_else(|| muted("–"), |ms| duration(ms).render()),
@@ -77,12 +81,53 @@ fn limit(key: &Limit, access: Access) -> [Markup; 8] {
             }
             @if key.more_blockers > 0 { small { "and " (count(key.more_blockers)) " more" } }
         },
-        match key.limit {
-            0 => badge("warn", "paused"),
-            limit => html! { (count(limit.into())) @if key.has_own_limit { small { "set for this key" } } },
+        html! {
+            @match key.limit {
+                0 => (badge("warn", "paused")),
+                limit => { (count(limit.into())) @if key.has_own_limit { small { "set for this key" } } },
+            }
+            @if let Some(pause) = &key.pause {
+                small { (badge("warn", "paused by a handler")) }
+                small { "resumes " (time(pause.until_ms)) ": " (pause.reason) }
+            }
         },
-        html! { @if access == Access::Write { (change) } },
+        html! { @if access == Access::Write { @if key.pause.is_some() { (resume_limit(key)) " " } (change) } },
     ]
+}
+
+/// Returns `None` for a key without a pause.
+fn stored_pause(key: &Limit, access: Access) -> Option<[Markup; 6]> {
+    let pause = key.pause.as_ref()?;
+    Some([
+        scoped_name(key),
+        html! { a href="outbox" { (key.group) } small { (key.set) } },
+        pause.reason.render(),
+        html! {
+            (counted(key.held, "held job"))
+            @if let Some(waited_ms) = key.waited_ms { small { "jobs have waited " (duration(waited_ms)) } }
+        },
+        time(pause.until_ms),
+        html! { @if access == Access::Write { (resume_limit(key)) } },
+    ])
+}
+
+fn resume_limit(key: &Limit) -> Markup {
+    Action {
+        route: "outbox/resume",
+        params: &key.resume_params,
+        label: "Resume",
+        question: &format!("Resume {} for {}?", key.group, name_of(&key.key)),
+        effect: match key.limit {
+            0 => "The pause ends, but no job of the key starts until you raise its limit of 0.",
+            _ => "The held jobs of the key start at once, up to its limit.",
+        },
+        fields: "",
+    }
+    .render()
+}
+
+fn scoped_name(key: &Limit) -> Markup {
+    html! { strong { (name_of(&key.key)) } @if !key.scope.is_empty() { small { "scope " (key.scope) } } }
 }
 
 fn pause(key: &RatePause, access: Access) -> [Markup; 6] {

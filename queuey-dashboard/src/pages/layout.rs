@@ -102,6 +102,9 @@ fn dialog(broker: &str) -> Markup {
                     label { "Payload (JSON)" textarea name="new_payload" rows="12" spellcheck="false" required {} }
                     label { "Order key" input name="new_order_key" spellcheck="false"; }
                 }
+                fieldset name="signal" {
+                    label { "Value (JSON)" textarea name="value" rows="6" spellcheck="false" required {} }
+                }
                 p #refusal .notice.bad role="alert" {}
                 div .actions { button #cancel type="button" { "Go back" } button #confirm {} }
             }

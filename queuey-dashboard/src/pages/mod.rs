@@ -15,6 +15,7 @@ mod type_table;
 mod queue_table;
 mod worker_table;
 mod group_table;
+mod wait_table;
 mod job_details;
 mod job_list;
 mod job_table;

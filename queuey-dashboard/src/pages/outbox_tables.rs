@@ -4,19 +4,20 @@ use maud::{Markup, Render, html};
 
 use super::{
     key_tables,
-    widgets::{Action, badge, empty, heading, muted, notice, number, table, unknown},
+    widgets::{Action, badge, empty, heading, job_link, muted, notice, number, table, time, unknown},
 };
 use crate::{
     access::Access,
     cache::Dated,
     format::{count, duration},
-    outbox::{Counts, Key, MAX_LISTED, OutboxView, Row},
+    outbox::{Counts, Key, MAX_LISTED, OutboxView, Row, SleepingRow},
     params::Params,
 };
 
-const QUEUE_COLUMNS: [&str; 8] =
-    ["Queue", ">Waiting", ">Late", ">Delayed", ">Held", ">Set aside", ">Lag", "Error"];
+const QUEUE_COLUMNS: [&str; 9] =
+    ["Queue", ">Waiting", ">Late", ">Delayed", ">Held", ">Asleep", ">Set aside", ">Lag", "Error"];
 const ROW_COLUMNS: [&str; 5] = ["Row", "Queue", "Job", "Error", ">"];
+const ASLEEP_COLUMNS: [&str; 4] = ["Job", "Queue", "Signal", ">Deadline"];
 const KEY_COLUMNS: [&str; 5] = ["Key", "Job", "Held", ">Expires in", ">"];
 
 /// Renders the page. `search` is the text of the key that the view has selected, or is empty.
@@ -55,11 +56,18 @@ pub(super) fn render(view: &Dated<OutboxView>, search: &str, access: Access) -> 
                 (limit_notice(view.limits.len(), "Search for a key to find others."))
                 (key_tables::limits(&view.limits, access))
             } @else if !search.is_empty() {
-                p .muted { "No key of a concurrency with this text has jobs or its own limit." }
+                p .muted { "No key of a concurrency with this text has jobs, its own limit or a pause." }
             }
         }
         h2 { "Unique keys" }
         div #keys { (limit_notice(view.keys.len(), "Search for a key to find others.")) (keys) }
+        div #asleep {
+            @if !view.asleep.is_empty() {
+                h2 { "Waiting for a signal" }
+                (limit_notice(view.asleep.len(), "`queuey outbox ls --state asleep` lists more jobs."))
+                (table(ASLEEP_COLUMNS, view.asleep.iter().map(|job| (job.row.row.to_string(), sleeping(job)))))
+            }
+        }
     }
 }
 
@@ -67,7 +75,7 @@ fn limit_notice(listed: usize, advice: &str) -> Markup {
     html! { @if listed == MAX_LISTED as usize { (notice("warn", &format!("The list ends after {MAX_LISTED}. {advice}"))) } }
 }
 
-fn counts(rows: &Counts) -> [Markup; 8] {
+fn counts(rows: &Counts) -> [Markup; 9] {
     let alarming = |rows| if rows == 0 { muted("0") } else { badge("bad", &count(rows)) };
     [
         in_scope(Some(&*rows.queue).filter(|queue| !queue.is_empty()), &rows.scope),
@@ -75,6 +83,7 @@ fn counts(rows: &Counts) -> [Markup; 8] {
         alarming(rows.late),
         number(Some(rows.delayed)),
         number(Some(rows.held)),
+        number(Some(rows.asleep)),
         alarming(rows.set_aside),
         if rows.waiting == 0 { muted("–") } else { duration(rows.lag_ms).render() },
         rows.error.as_deref().unwrap_or_default().render(),
@@ -101,6 +110,16 @@ fn set_aside(row: &Row, access: Access) -> [Markup; 5] {
         job(row.job_type.as_deref(), row.id.as_deref()),
         row.error.as_deref().unwrap_or_default().render(),
         html! { @if access == Access::Write { (put_back) " " (delete) } },
+    ]
+}
+
+fn sleeping(SleepingRow { row, awaited_signal, deadline_ms }: &SleepingRow) -> [Markup; 4] {
+    let id = row.id.as_deref().and_then(|id| id.parse().ok());
+    [
+        html! { (row.job_type.as_ref().map_or_else(unknown, Render::render)) @if let Some(id) = id { small { (job_link(id)) } } },
+        in_scope(row.queue.as_deref(), &row.scope),
+        awaited_signal.as_ref().map_or_else(unknown, Render::render),
+        deadline_ms.map_or_else(unknown, time),
     ]
 }
 

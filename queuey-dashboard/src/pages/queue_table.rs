@@ -43,7 +43,7 @@ pub(super) fn render(view: &Dated<Overview>, access: Access) -> Markup {
         } @else {
             (totals(&view.queues, view.missing_queues.is_empty()))
             (table(COLUMNS, view.queues.iter().map(|queue| (queue.name.clone(), row(queue, access)))))
-            (key_tables::pauses(&view.paused_keys, access))
+            (key_tables::pauses(&view.paused_keys, &view.paused_limits, access))
         }
     }
 }
@@ -108,7 +108,7 @@ fn totals(queues: &[Queue], has_all: bool) -> Markup {
         div .totals {
             div .card {
                 (total("Ready", "due, waiting in the queue", |queue| queue.figures.ready, 0))
-                (in_outbox(rows().map(|rows| rows.total() - rows.delayed).sum(), "in the outbox"))
+                (in_outbox(rows().map(|rows| rows.total() - rows.delayed - rows.asleep).sum(), "in the outbox"))
                 @if queues.iter().any(|queue| queue.breaker_wait_ms().is_some()) {
                     small .failed { "+ jobs behind a breaker, which count as delayed" }
                 }
@@ -117,6 +117,7 @@ fn totals(queues: &[Queue], has_all: bool) -> Markup {
             div .card {
                 (total("Delayed", "due later, or retrying", |queue| queue.figures.delayed, delayed_rows))
                 (of_them_in_outbox(delayed_rows))
+                (in_outbox(rows().map(|rows| rows.asleep).sum(), "asleep until a signal"))
             }
             a .card href=(dead_page) { (total("Dead", "failed permanently: see why →", |queue| queue.dead, 0)) }
         }
@@ -151,6 +152,7 @@ fn row(queue: &Queue, access: Access) -> [Markup; 10] {
         html! {
             a href=(delayed_url(&Params::of_queue(&queue.name))) title="Show the delayed jobs" { (all_delayed(queue)) }
             (of_them_in_outbox(rows.delayed))
+            (in_outbox(rows.asleep, "asleep"))
         },
         dead_count(queue),
         rates.unwrap_or_else(unknown),

@@ -27,7 +27,7 @@ pub(super) fn render(queue: &Queue) -> Markup {
             (table(COLUMNS, types.iter().map(|figures| (figures.job_type.clone(), row(&queue.name, figures)))))
         }
         p .muted {
-            "Duration and wait are averages. The wait leaves out the time behind a job's own key. Behind a type's breaker, it is that of the oldest job."
+            "Duration and wait are averages. The wait leaves out the time behind a job's own key. Behind the breaker or the pause of a whole type, it is that of the oldest job."
             @if let Some(target_ms) = queue.activity.sum.start_within_ms { " Jobs should start within " (precise(target_ms)) "." }
         }
     }

@@ -13,7 +13,9 @@ use queuey_core::{
 use super::{
     finding::{Finding, Severity, advised, finding},
     parking::advise_return,
+    reports::MIN_PAUSE_MS,
 };
+use crate::time::describe_time;
 
 const ABOUT: &str = "outbox";
 
@@ -105,6 +107,7 @@ fn check(survey: &OutboxSurvey, missing: &BTreeSet<&str>, reported: &BTreeSet<&s
         let facts = format!("jobs wait for paused keys (keys: {}, jobs: {held})", paused.len());
         findings.push(advised(Severity::Warning, ABOUT, &facts, "run `queuey outbox limits`"));
     }
+    findings.extend(judge_pauses(&survey.keys, now_ms()));
     let slow = Vec::from_iter(survey.keys.iter().filter(|key| stands_still(key, now_ms())));
     if let Some(longest) = slow.iter().filter_map(|key| key.waited).max() {
         let facts = format!(
@@ -122,6 +125,24 @@ fn check(survey: &OutboxSurvey, missing: &BTreeSet<&str>, reported: &BTreeSet<&s
     }
     findings.extend(survey.old_snapshot.clone().map(|detail| finding(Severity::Warning, ABOUT, detail)));
     findings
+}
+
+/// Reports the keys that handlers have paused. The start of a pause is unknown, so the wait of its jobs counts instead.
+fn judge_pauses(keys: &[LimitedKey], now_ms: u64) -> Option<Finding> {
+    let end_of_long_pause = |key: &LimitedKey| {
+        let until_ms = key.pause.as_ref()?.until_ms;
+        let length = key.waited.unwrap_or_default() + Duration::from_millis(until_ms.saturating_sub(now_ms));
+        (length >= Duration::from_millis(MIN_PAUSE_MS)).then_some((until_ms, key.held))
+    };
+    let pauses = Vec::from_iter(keys.iter().filter_map(end_of_long_pause));
+    let last_ms = pauses.iter().map(|(until_ms, _)| *until_ms).max()?;
+    let held: u64 = pauses.iter().map(|(_, held)| held).sum();
+    let facts = format!(
+        "handlers have paused concurrency keys (keys: {}, jobs: {held}), and the last resumes {}",
+        pauses.len(),
+        describe_time(last_ms, now_ms)
+    );
+    Some(advised(Severity::Warning, ABOUT, &facts, "run `queuey rate-keys`, or see the page Queues"))
 }
 
 /// Returns each problem of a queue's rows.
@@ -160,6 +181,8 @@ fn describe(rows: &QueueRows, is_missing: bool) -> Vec<Problem> {
 
 #[cfg(test)]
 mod tests {
+    use queuey_core::outbox::KeyPause;
+
     use super::*;
 
     fn survey(change: impl FnOnce(&mut QueueRows)) -> OutboxSurvey {
@@ -201,6 +224,16 @@ mod tests {
             let worst = findings.iter().max_by_key(|finding| finding.severity).unwrap();
             assert!(worst.severity == severity && worst.detail.contains(text), "{findings:?}");
             assert_eq!(findings.len(), 1, "{findings:?}");
+        }
+    }
+
+    #[test]
+    fn a_short_pause_is_reported_only_once_its_jobs_have_waited_long() {
+        for (left_s, waited_s, is_reported) in [(30, 10, false), (600, 0, true), (30, 600, true)] {
+            let mut key = LimitedKey::default();
+            key.pause = Some(KeyPause { until_ms: left_s * 1_000, reason: String::new() });
+            key.waited = Some(Duration::from_secs(waited_s));
+            assert_eq!(judge_pauses(&[key], 0).is_some(), is_reported, "{left_s} {waited_s}");
         }
     }
 

@@ -16,8 +16,8 @@ use crate::{
 
 const ABOUT: &str = "workers";
 
-/// Length from which the pause of a rate key is reported. Shorter ones are ordinary throttling.
-const MIN_PAUSE_MS: u64 = 300_000;
+/// Length from which the pause of a key is reported. Shorter ones are ordinary throttling.
+pub(super) const MIN_PAUSE_MS: u64 = 300_000;
 
 /// Number of recent failures from which a failing queue is a problem. One bad job causes fewer.
 const MIN_FAILURES: u64 = 20;

@@ -20,6 +20,7 @@ use super::{
     reports::Reported,
 };
 use crate::{
+    OutboxBacklog,
     survey::{Log, SurveyedQueue},
     time::describe_time,
 };
@@ -77,7 +78,7 @@ fn check_workers(
 ) -> Option<Finding> {
     queue.lacks_worker().then(|| {
         let mut facts = format!("`{name}` has ready jobs, but no worker");
-        let rows = queue.outbox.map_or(0, |rows| rows.waiting + rows.delayed + rows.held + rows.set_aside);
+        let rows = queue.outbox.map_or(0, OutboxBacklog::total);
         let advice = if let Some(advice) = advise_return(name, rows > 0) {
             if rows > 0 {
                 facts += &format!(", and more are parked in the outbox (jobs: {rows})");

@@ -7,6 +7,7 @@ use queuey_core::{
     control::{JobReport, JobStage, JobsReport, Minute, WorkerReport},
     operate::Operate,
     outbox::{FinishedJob, RowState, StoredRow},
+    status::Status,
 };
 use serde::Serialize;
 use uuid::Uuid;
@@ -236,15 +237,30 @@ impl Whereabouts {
         let mut found = Whereabouts { id, ..Self::default() };
         if let Some(job) = row.envelope.as_ref().filter(|job| job.job_id == id) {
             found = Self::of_job(job);
-            if row.state == RowState::Delayed {
+            if matches!(row.state, RowState::Delayed | RowState::Asleep) {
                 found.due_ms =
                     row.due.and_then(|at| at.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok());
             }
         }
+        let awaited = if row.state == RowState::Asleep { " for a signal" } else { "" };
         Whereabouts {
             state: Place::InOutbox.as_str(),
-            summary: format!("waits in row {} of the outbox", row.row),
+            summary: format!("waits{awaited} in row {} of the outbox", row.row),
             ..found
+        }
+    }
+
+    /// Replaces an earlier trace of a job whose status says that it waits for a signal.
+    pub(crate) fn asleep(&self, status: &Status) -> Self {
+        Whereabouts {
+            id: self.id,
+            state: Place::InOutbox.as_str(),
+            summary: "waits for a signal in the outbox".to_owned(),
+            job_type: Some(status.job_type.clone()),
+            queue: Some(status.queue.clone()),
+            due_ms: status.due_at_ms,
+            log: self.log.clone(),
+            ..Self::default()
         }
     }
 
@@ -331,10 +347,14 @@ impl Whereabouts {
                 let left = match outcome {
                     "retried" => format!("failed attempt {} on {worker}", job.attempt),
                     "deferred" => format!("was deferred on {worker}"),
-                    _ => format!("returned to its queue from {worker}"),
+                    _ => format!("has left {worker} unfinished"),
                 };
                 let due = when("; it is due ", job.due_ms, now_ms);
                 let now = match is_complete {
+                    // A job that begins to wait for a signal has the same outcome.
+                    true if outcome == "requeued" => {
+                        "no worker has seen it since, so it is on the broker, or waits for a signal"
+                    }
                     true => "no worker has seen it since, so it can only be on the broker",
                     false => "is on the broker or in a place that the search missed",
                 };

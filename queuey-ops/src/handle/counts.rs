@@ -23,6 +23,8 @@ pub struct QueueCounts {
     pub delayed: Option<u64>,
     /// The part of those jobs that is in the outbox. It needs a store.
     pub delayed_in_outbox: Option<u64>,
+    /// Jobs that wait in the outbox for a signal. They are no part of `delayed`. It needs a store.
+    pub asleep: Option<u64>,
     /// Rows that the relay has set aside. It needs a store.
     pub set_aside: Option<u64>,
     /// Jobs that run. All workers must follow the control log.
@@ -93,6 +95,7 @@ impl QueueCounts {
             held: queue.outbox.map(|rows| rows.held),
             delayed: queue.total.delayed.zip(rows).map(|(delayed, rows)| delayed + rows.delayed),
             delayed_in_outbox: queue.outbox.map(|rows| rows.delayed),
+            asleep: queue.outbox.map(|rows| rows.asleep),
             set_aside: queue.outbox.map(|rows| rows.set_aside),
             running: has_all_reports.then_some(workers.running),
             in_flight: queue.total.in_flight,

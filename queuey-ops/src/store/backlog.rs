@@ -17,6 +17,8 @@ pub struct OutboxBacklog {
     pub delayed: u64,
     /// Rows that wait for a place of their key.
     pub held: u64,
+    /// Rows that wait for a signal.
+    pub asleep: u64,
     /// Rows that wait for an operator.
     pub set_aside: u64,
     /// Time for which the oldest waiting row has been due.
@@ -36,6 +38,7 @@ impl OutboxBacklog {
             sum.late += rows.late;
             sum.delayed += rows.delayed;
             sum.held += rows.held;
+            sum.asleep += rows.asleep;
             sum.set_aside += rows.set_aside;
             sum.lag = sum.lag.max(rows.lag);
         }
@@ -44,6 +47,6 @@ impl OutboxBacklog {
 
     /// Returns the number of all rows.
     pub fn total(self) -> u64 {
-        self.waiting + self.delayed + self.held + self.set_aside
+        self.waiting + self.delayed + self.held + self.asleep + self.set_aside
     }
 }

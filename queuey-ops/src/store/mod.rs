@@ -2,6 +2,7 @@
 
 pub(crate) mod outbox;
 pub(crate) mod status;
+pub(crate) mod signal;
 pub(crate) mod backlog;
 pub(crate) mod tagged;
 pub(crate) mod moving;

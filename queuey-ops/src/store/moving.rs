@@ -18,7 +18,7 @@ pub struct OutboxMove<'a> {
     pub from: &'a str,
     /// The destination queue.
     pub to: &'a str,
-    /// True if delayed jobs move too. They keep their due times.
+    /// True if delayed jobs move too, and those that wait for a signal. They keep their due times and their waits.
     pub takes_delayed: bool,
     /// True if jobs with an order key move too.
     pub may_reorder: bool,
@@ -134,7 +134,7 @@ impl OutboxMove<'_> {
             return Fate::Unconcerned;
         }
         match row.state {
-            RowState::Delayed if !self.takes_delayed => Fate::Unconcerned,
+            RowState::Delayed | RowState::Asleep if !self.takes_delayed => Fate::Unconcerned,
             RowState::SetAside => Fate::Stays,
             RowState::Waiting | RowState::Held if job.order_key().is_some() && !self.may_reorder => {
                 Fate::Stays
@@ -156,6 +156,8 @@ mod tests {
             ("a", RowState::Held, false, Fate::Moves),
             ("a", RowState::Delayed, false, Fate::Unconcerned),
             ("a", RowState::Delayed, true, Fate::Moves),
+            ("a", RowState::Asleep, false, Fate::Unconcerned),
+            ("a", RowState::Asleep, true, Fate::Moves),
             ("a", RowState::SetAside, true, Fate::Stays),
             ("A", RowState::Waiting, true, Fate::Unconcerned),
         ] {

@@ -98,7 +98,7 @@ pub fn describe_database_error(error: &dyn Display) -> String {
     format!("cannot use the database: {error}{advice}")
 }
 
-fn lacks_table(error: &str) -> bool {
+pub(super) fn lacks_table(error: &str) -> bool {
     error.contains("queuey_")
         && ["does not exist", "doesn't exist", "no such table"].iter().any(|text| error.contains(text))
 }

@@ -3,13 +3,14 @@
 use queuey_core::{
     BoxError,
     outbox::{LimitedKey, OutboxTables},
-    status::{GroupState, GroupStatus, JobState, Status},
+    status::{GroupState, GroupStatus, JobState, Status, WaitStatus},
 };
 use uuid::Uuid;
 
+use super::outbox::lacks_table;
 use crate::{Place, Whereabouts, time::describe_time};
 
-/// The rows that a database has for one id. All fields are `None` for an unknown id or an untracked job.
+/// The rows that a database has for one id. All fields are empty for an unknown id or an untracked job.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct StoredStatus {
@@ -19,6 +20,9 @@ pub struct StoredStatus {
     pub group: Option<GroupStatus>,
     /// The key for which that job is held, if it is.
     pub held_by: Option<LimitedKey>,
+    /// The waits and the signals of that job, by their names.
+    #[doc(hidden)]
+    pub waits: Vec<WaitStatus>,
 }
 
 impl StoredStatus {
@@ -35,7 +39,8 @@ impl StoredStatus {
         };
         let is_held = job.as_ref().is_some_and(|job| job.state == JobState::Held);
         let held_by = if is_held { tables.key_of_job(id).await? } else { None };
-        Ok(StoredStatus { job, group, held_by })
+        let waits = if job.is_some() { read_waits(tables, id).await? } else { Vec::new() };
+        Ok(StoredStatus { job, group, held_by, waits })
     }
 
     /// A sentence about the jobs that a list of statuses lacks.
@@ -65,12 +70,25 @@ impl StoredStatus {
         self.job.as_ref().is_some_and(|job| job.state == JobState::Succeeded)
     }
 
+    /// Returns `true` if the job waits for a signal. It is then in the outbox.
+    pub(crate) fn is_asleep(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.awaited_signal.is_some())
+    }
+
+    /// Describes the pause for which the job is held, in words that follow "the job". `None` unless its key has one.
+    #[doc(hidden)]
+    pub fn describe_key_pause(&self, now_ms: u64) -> Option<String> {
+        let end = describe_time(self.held_by.as_ref()?.pause.as_ref()?.until_ms, now_ms);
+        Some(format!("waits because a handler has paused its key; the pause ends {end}"))
+    }
+
     /// Returns `true` if the job's status is a better answer than `found`: the search has no trace of the job, or has
     /// only a trace from before the job's end.
     pub fn supersedes(&self, found: &Whereabouts) -> bool {
         self.job.as_ref().is_some_and(|job| match found.place() {
             Place::Unknown => true,
             Place::OnBroker if job.state == JobState::Held => true,
+            Place::InOutbox => self.is_asleep(),
             Place::OnBroker => job.state.is_final() && found.since_ms <= Some(job.updated_at_ms),
             Place::Cancelled | Place::Dead => job.state == JobState::Succeeded,
             _ => false,
@@ -78,8 +96,20 @@ impl StoredStatus {
     }
 }
 
+/// Returns no waits if the tables have yet to be migrated, because the status is useful without them.
+async fn read_waits(tables: &dyn OutboxTables, id: Uuid) -> Result<Vec<WaitStatus>, BoxError> {
+    match tables.waits(id).await {
+        Err(error) if lacks_table(&error.to_string()) => Ok(Vec::new()),
+        waits => waits,
+    }
+}
+
 /// Describes a job's status in words that follow "the job". The words contain no text from the job.
 pub fn describe_status(status: &Status, now_ms: u64) -> String {
+    if let Some(deadline_ms) = status.due_at_ms.filter(|_| status.awaited_signal.is_some()) {
+        let verb = if deadline_ms > now_ms { "is" } else { "was" };
+        return format!("waits for a signal; the deadline {verb} {}", describe_time(deadline_ms, now_ms));
+    }
     let (changed, attempt) = (describe_time(status.updated_at_ms, now_ms), status.attempt);
     let due = status.due_at_ms.map(|at_ms| {
         format!("; it {} due {}", if at_ms > now_ms { "is" } else { "was" }, describe_time(at_ms, now_ms))
@@ -137,7 +167,7 @@ mod tests {
             (job.state, job.updated_at_ms) = (state, 5);
             let found = Whereabouts { state: found, since_ms: Some(since_ms), ..Whereabouts::default() };
             assert_eq!(
-                StoredStatus { job: Some(job), group: None, held_by: None }.supersedes(&found),
+                StoredStatus { job: Some(job), ..StoredStatus::default() }.supersedes(&found),
                 expected,
                 "{found:?}"
             );

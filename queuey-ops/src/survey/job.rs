@@ -90,16 +90,16 @@ impl FoundJob {
         database_answers: bool,
     ) -> Result<(), P::Failure> {
         let mut replies = places.ask_workers().await?;
-        let is_open = !self.stored.has_succeeded();
+        let needs_search = !self.stored.has_succeeded() && !self.stored.is_asleep();
         let is_in_worker =
             replies.sightings.iter().any(|seen| seen.job.id == id && seen.job.stage < JobStage::Settled);
         let mut dead = None;
         // Reading dead letters can take minutes.
-        if is_open && !is_in_worker {
+        if needs_search && !is_in_worker {
             dead = places.dead_letter(&mut replies).await?;
         }
         if database_answers
-            && is_open
+            && needs_search
             && replies.whereabouts(id, dead.as_ref(), now_ms()).place() == Place::Unknown
         {
             match places.outbox_row(&self.stored).await {
@@ -111,6 +111,13 @@ impl FoundJob {
             Some(row) => Whereabouts::in_outbox(id, row),
             None => replies.whereabouts(id, dead.as_ref(), now_ms()),
         };
+        // A worker knows only that the job has left it.
+        if let Some(job) = &self.stored.job
+            && self.stored.is_asleep()
+            && matches!(self.whereabouts.place(), Place::OnBroker | Place::Unknown)
+        {
+            self.whereabouts = self.whereabouts.asleep(job);
+        }
         self.gaps = replies.gaps;
         if database_answers && self.is_unknown() {
             match places.mark().await {
@@ -145,7 +152,9 @@ impl FoundJob {
     pub fn summary(&self) -> String {
         match (self.stored.as_group(), &self.stored.job) {
             (Some(group), _) => describe_group(group),
-            (None, Some(job)) if self.is_superseded() => describe_status(job, now_ms()),
+            (None, Some(job)) if self.is_superseded() => {
+                self.stored.describe_key_pause(now_ms()).unwrap_or_else(|| describe_status(job, now_ms()))
+            }
             _ => self.whereabouts.summary.clone(),
         }
     }

@@ -51,7 +51,7 @@ async fn each_change_is_logged_once_with_its_author_subject_and_result() {
     let (q, id) = (format!("queue={queue}"), &*ids[9]);
 
     assert_eq!(change(&root, "pause", &format!("{q}&minute=1")).await, 400);
-    let changes: [(_, _, &[&str]); 7] = [
+    let changes: [(_, _, &[&str]); 8] = [
         (
             "replay",
             format!("{q}&limit=2&reason=bro"),
@@ -61,7 +61,8 @@ async fn each_change_is_logged_once_with_its_author_subject_and_result() {
         ("delete", format!("{q}&limit=1&fingerprint=0"), &["WARN", "deleted 0 of 1", "already gone"]),
         ("delete", format!("{q}&limit=1&snapshot=0"), &["WARN", "delete", "has expired"]),
         ("outbox/put-back", "row=7".to_owned(), &["WARN", "outbox put-back", "row: 7", "no database"]),
-        ("stop", "id=1".to_owned(), &["INFO", "stop", queue]),
+        ("signal", format!("id={id}&value=[true]"), &["WARN", "signal", id, "with a value", "no database"]),
+        ("stop", "id=1".to_owned(), &["INFO", "stop", queue, "had already ended"]),
         ("pause", format!("{q}&why=a%0Ab"), &["INFO", "pause", queue, r"why: a\nb"]),
     ];
     for (index, (route, form, words)) in changes.into_iter().enumerate() {
@@ -70,12 +71,12 @@ async fn each_change_is_logged_once_with_its_author_subject_and_result() {
     }
     assert!(fetch(format!("{root}queues")).await.contains("Paused by ana"));
     assert_eq!(fetch(format!("{root}api/export?{q}&limit=3")).await.lines().count(), 3);
-    assert_event(&log, 7, &["export", "exported 3 of 3"]).await;
+    assert_event(&log, 8, &["export", "exported 3 of 3"]).await;
     change(&root, "resume", &q).await;
-    assert_event(&log, 8, &["INFO", "resume", queue]).await;
+    assert_event(&log, 9, &["INFO", "resume", queue]).await;
     change(&root, "drain", &format!("id={}", workers["workers"][0]["id"].as_str().unwrap())).await;
-    assert_event(&log, 9, &["INFO", "asked to drain"]).await;
-    assert_eq!((log.lines_with(&[r#"user="ana""#]), log.lines_with(&["[true]"])), (10, 0));
+    assert_event(&log, 10, &["INFO", "asked to drain"]).await;
+    assert_eq!((log.lines_with(&[r#"user="ana""#]), log.lines_with(&["[true]"])), (11, 0));
     worker.join().await.unwrap();
 }
 

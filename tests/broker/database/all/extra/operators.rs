@@ -26,7 +26,7 @@ async fn rows_and_keys_are_shown_and_changed_without_a_broker() {
     store.enqueue(&Order(7), EnqueueOptions::after(HOUR)).await;
     let counts = json!({
         "v": 1, "queue": queue, "scope": null, "waiting": 0, "late": 0, "delayed": 1, "set_aside": 1, "held": 0, "lag_s": 0,
-        "error": HOSTILE,
+        "asleep": 0, "error": HOSTILE,
     });
     assert_eq!(cli.json("outbox", 0).await, [counts]);
     let listed = cli.run("outbox ls --state set-aside --no-headers", 0).await.out;

@@ -6,6 +6,7 @@ use queuey::{Envelope, job_handling::Breaker, prelude::*, status::JobState};
 use queuey_broker_tests::{Admin, Browser, Proxy, Running, eventually, until};
 use serde_json::json;
 use tokio::sync::Notify;
+use uuid::Uuid;
 
 use super::{
     dashboard::post,
@@ -100,8 +101,59 @@ async fn a_paused_key_is_listed_and_resumed_also_across_restarts() {
     browser.confirm_before(&colleague, "#paused-keys button", "Resume");
     eventually("no key is paused", async || listed(0).await).await;
     colleague.confirm_in_vain("no longer paused");
-    desk.add(&hook(Does::Succeed), JobState::Succeeded).await;
+    let done = desk.add(&hook(Does::Succeed), JobState::Succeeded).await;
+
+    let held = pause_concurrency_keys(&desk).await;
+    for page in ["queues", "api/queues", "api/outbox", "api/health", &format!("jobs?id={}", held[0])] {
+        let page = get(&format!("{hidden}{page}"));
+        assert!(!page.contains("acme") && !page.contains("status 429"), "{page}");
+    }
+    assert_eq!(post(&format!("{hidden}api/outbox/resume"), "name=1"), 403);
+    browser.open(&format!("{url}jobs?id={}", held[0]));
+    browser.sees("#job p", "a handler has paused its key");
+    browser.sees("#held-by tr:has([data-route='outbox/resume'])", "status 429");
+    browser.open(&format!("{url}outbox?key=acme"));
+    browser.click("#limits button", "Resume");
+    desk.run("rate-keys resume import acme --yes", 0).await;
+    eventually("the first job pauses the key again", async || {
+        desk.status(held[0]).await["runs"] == 2 && listed(2).await
+    })
+    .await;
+    browser.confirm_in_vain("paused again: status 429");
+
+    desk.repair();
+    browser.open(&url);
+    browser.sees("#paused-keys tbody tr:first-child", "2 held jobs");
+    browser.confirm_before(&colleague, "#paused-keys tbody tr:first-child button", "Resume");
+    desk.succeeds(&[done, held[0], held[1]]).await;
+    colleague.confirm_in_vain("no longer paused");
+    browser.assert_no_errors();
     worker.stop().await;
+
+    let offline = Cli::new(&desk.database.url);
+    assert_eq!(offline.json("rate-keys", 4).await[0]["key"], "zenith");
+    assert_has(&offline.run("rate-keys resume import zenith --yes", 0).await.out, &["held jobs start now"]);
+    assert!(desk.json("outbox ls --state held", 0).await.is_empty());
+}
+
+/// Pauses the keys `acme` and `zenith`, and checks what the commands show. Returns the two jobs of `acme`.
+async fn pause_concurrency_keys(desk: &Desk) -> [Uuid; 2] {
+    let import = |does, customer: &str| Import { does, customer: customer.to_owned() };
+    let refused = desk.add(&import(Does::PauseKey, "acme"), JobState::Held).await;
+    let next = desk.add(&import(Does::Succeed, "acme"), JobState::Held).await;
+    desk.add(&import(Does::PauseKey, "zenith"), JobState::Held).await;
+    let keys = desk.json("rate-keys --queue desk.calls", 0).await;
+    assert_eq!(
+        json!([keys[0]["type"], keys[0]["key"], keys[0]["reason"], keys[0]["held"], keys[1]["key"]]),
+        json!(["import", "acme", "status 429", 2, "zenith"])
+    );
+    let until = keys[0]["until"].as_str().unwrap();
+    assert_has(&desk.run("outbox limits", 0).await.out, &["PAUSED UNTIL", until]);
+    assert_has(&desk.run(&format!("job {next}"), 0).await.out, &["has paused its key", "status 429", until]);
+    assert_has(&desk.run("doctor", 0).await.out, &["paused concurrency keys (keys: 2, jobs: 3)"]);
+    let blind = Cli { broker: Some(desk.node.url().to_owned()), ..Cli::without_database() };
+    assert!(blind.json("rate-keys --queue desk.calls", 0).await.is_empty());
+    [refused, next]
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,4 +14,5 @@ mod incidents;
 mod outages;
 mod red_states;
 mod second_operator;
+mod signals;
 pub(crate) mod selections;
