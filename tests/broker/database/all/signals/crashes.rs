@@ -73,10 +73,11 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
             sleep(Duration::from_millis(pause_ms)).await;
             let (tx, receipt) = loop {
                 let mut tx = database.pool.begin().await.unwrap();
-                match store.on(&mut tx).signal::<Task>(id, NAME, &value).await {
+                let sent = store.on(&mut tx).signal::<Task>(id, NAME, &value).await;
+                match sent {
                     // MySQL ends one of two senders that wait for a third, and SQLite has a busy timeout.
                     Err(error) if DB::KIND != "postgres" && error.to_string().contains("lock") => {
-                        println!("{error}")
+                        println!("{error}");
                     }
                     receipt => break (tx, receipt.unwrap()),
                 }
