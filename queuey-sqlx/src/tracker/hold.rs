@@ -31,6 +31,10 @@ use crate::{
     },
 };
 
+/// Number of deferrals up to which a job that has paused its key keeps its turn. A service may refuse one job forever, which
+/// would then take its key's place after each pause.
+const DEFERRALS_AT_FRONT: u32 = 2;
+
 impl<DB: Database> Tracker<DB> {
     /// Reserves a place ahead of the job's permit. Without a reply, the job's start decides.
     pub(super) fn ask_for_place(
@@ -63,8 +67,8 @@ impl<DB: Database> Tracker<DB> {
         }))
     }
 
-    /// Pauses the key of a run that has asked for that, and holds its deferred job at the front. The run keeps its place
-    /// meanwhile, so no other job takes that.
+    /// Pauses the key of a run that has asked for that, and holds its deferred job. The run keeps its place meanwhile,
+    /// so no other job takes that.
     pub(super) async fn pause_key_of(&self, settling: &Settling<'_>, run: &Run) -> Result<(), String> {
         let Some(tracking) = settling.tracking.filter(|tracking| !tracking.is_stored()) else {
             return Ok(());
@@ -82,8 +86,8 @@ impl<DB: Database> Tracker<DB> {
         let mut message = next.clone();
         run.queue.clone_into(&mut message.queue);
         limited.key.limit.apply_to(&mut message);
-        let change =
-            Change::Hold(Arc::new(HeldJob { rank: Some(Rank::of(&message, Some(0))), job: message }));
+        let rank = Rank::of(&message, (message.deferrals <= DEFERRALS_AT_FRONT).then_some(0));
+        let change = Change::Hold(Arc::new(HeldJob { rank: Some(rank), job: message }));
         let request = StatusRequest::of_job(run.job.clone(), change);
         if self.batches.request(request).await? == Some(Verdict::Held) {
             tracking.mark_stored();

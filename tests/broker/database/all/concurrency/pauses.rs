@@ -50,3 +50,18 @@ async fn each_place_calls_once_in_a_pause_and_the_longest_pause_ends_by_itself()
     assert_eq!(runs.each_ref().map(|run| run.number), [0, 1]);
     assert_eq!(app.survey().await.keys[0].pause, None);
 }
+
+#[tokio::test]
+async fn a_job_that_is_refused_for_the_third_time_lets_the_others_of_its_key_pass() {
+    let app = App::new(Store::<DB>::shared().await).await;
+    app.commit((0..3).map(|number| sync("a", number))).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    for deferrals in 0..3 {
+        let run = worker.next().await;
+        assert_eq!((run.number, run.ctx.deferrals), (0, deferrals));
+        worker.end(run, Err(JobError::key_limited(HOUR, REASON))).await;
+        app.until_held(3).await;
+        assert!(app.store.resume_key::<Sync>("a").await.unwrap());
+    }
+    assert_eq!(run_all(&mut worker, 3).await, [1, 2, 0]);
+}
