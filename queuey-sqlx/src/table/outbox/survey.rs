@@ -134,10 +134,12 @@ pub(crate) async fn count_by_queue(
         let queries = Vec::from_iter(ranges.iter().map(|(range, bounds)| {
             values.extend(values![now, now - millis(QueueRows::LATE_AFTER), ASLEEP, HELD]);
             values.extend(bounds.iter().copied().map(Value::from));
-            // With stale statistics, only an order makes PostgreSQL choose the index.
+            // With stale statistics, only an order makes PostgreSQL choose the index. It may still sort, so the ordered rows
+            // have no envelope.
             let order = if tx.dialect == Dialect::Postgres { " order by due_at" } else { "" };
             format!(
-                "select scope, {}, COLUMNS from (select * from {table} where {range}{}{order}) queuey_outbox group by {}",
+                "select scope, label, COLUMNS from (select scope, {} as label, due_at, error from {table} \
+                 where {range}{}{order}) queuey_outbox group by {}",
                 label_expression(tx.dialect),
                 selection.conditions(tx.dialect, &mut values),
                 grouping(tx.dialect)
@@ -149,12 +151,12 @@ pub(crate) async fn count_by_queue(
     Ok(queues.0.into_values().collect())
 }
 
-/// Returns the `group by` of a query whose first columns are `scope` and the label.
+/// Returns the `group by` of a query whose first columns are `scope` and `label`.
 fn grouping(dialect: Dialect) -> String {
     if dialect != Dialect::MySql {
         return "1, 2".to_owned();
     }
-    format!("1, 2, {}, {}", dialect.exact("scope"), dialect.exact(label_expression(dialect)))
+    format!("1, 2, {}, {}", dialect.exact("scope"), dialect.exact("label"))
 }
 
 /// The counts so far, by their scope and their queue.
