@@ -42,7 +42,9 @@ pub enum SignalError {
     #[error("the job {0} has no status; check its id, the database and the scope")]
     UnknownJob(Uuid),
     /// The signal has no name, and no wait takes a signal.
-    #[error("the job has no open wait, so the signal needs a name")]
+    #[error(
+        "the job has no open wait, because it has none yet or its waits have ended; a later wait needs its name"
+    )]
     NoOpenWait,
     /// The signal has no name, and several waits take a signal.
     #[error("the job has several open waits, so the signal needs a name")]
