@@ -300,3 +300,28 @@ with_unique_job!(in_a_schedule "compile_fail" "Schedule::every(std::time::Durati
 #[doc = include_str!("../../queuey-macros/doc/event.md")]
 #[doc = include_str!("../../queuey-macros/doc/handler.md")]
 mod macro_examples {}
+
+/// Declares a program with two jobs that take a signal, and one that takes none.
+macro_rules! with_signals {
+    ($name:ident $mode:literal $handled:literal $signals:literal $sent:literal $value:literal) => {
+        #[doc = concat!("```", $mode)]
+        #[doc = "use queuey::prelude::*;"]
+        #[doc = "use queuey_sqlx::{Signals, Sqlite, Store};"]
+        #[doc = "#[derive(Clone, Copy, Queues)] enum Set { Work }"]
+        #[doc = "#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work, name = \"a\", signal = bool)] struct Refund;"]
+        #[doc = "#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work, name = \"b\", signal = bool)] struct Other;"]
+        #[doc = "#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work, name = \"c\")] struct Plain;"]
+        #[doc = concat!("#[handler] async fn run(_: ", $handled, ", _: Signals<", $signals, ">) {}")]
+        #[doc = "async fn send(store: Store<Set, Sqlite>) {"]
+        #[doc = concat!("    let _ = store.signal::<", $sent, ">(Default::default(), \"approval\", &", $value, ").await;")]
+        #[doc = "}"]
+        #[doc = "```"]
+        mod $name {}
+    };
+}
+
+with_signals!(both_ends_of_a_signal_compile "" "Refund" "Refund" "Refund" "true");
+with_signals!(a_handler_with_the_signals_of_another_job "compile_fail" "Refund" "Other" "Refund" "true");
+with_signals!(a_handler_of_a_job_without_signals "compile_fail" "Plain" "Plain" "Refund" "true");
+with_signals!(a_signal_to_a_job_without_signals "compile_fail" "Refund" "Refund" "Plain" "true");
+with_signals!(a_signal_of_another_type "compile_fail" "Refund" "Refund" "Refund" "7");
