@@ -94,9 +94,9 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
     };
     let racing = stream::iter(0..jobs).map(race).buffer_unordered(40).collect::<BTreeMap<_, _>>();
     let killing = async {
-        for turn in 0.. {
+        for turn in (0..3).cycle() {
             sleep(KILL_INTERVAL).await;
-            workers[turn % 3] = start();
+            workers[turn] = start();
         }
     };
     let receipts = tokio::select! { receipts = racing => receipts, () = killing => unreachable!() };
