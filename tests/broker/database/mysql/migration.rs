@@ -29,10 +29,11 @@ async fn a_store_needs_grants_on_all_tables_and_no_others() {
             tables.iter().map(|table| format!("; {USE_ROWS} on {database}.queuey_{table} to app@localhost")),
         )
     };
-    let earlier = grants(&["outbox", "once", "schema", "jobs", "groups", "cursors", "tags", "limits"]);
+    let earlier =
+        grants(&["outbox", "once", "schema", "jobs", "groups", "cursors", "tags", "limits", "leaders"]);
     store.sql(&format!("{set_up} create user app@localhost{earlier}")).await;
     let url = store.url.replace("root@", "app@");
     check_refused_store(connect(&url)).await;
-    store.sql(&format!("do 0{}", grants(&["leaders"]))).await;
+    store.sql(&format!("do 0{}", grants(&["signals"]))).await;
     check_limited_store(&url).await;
 }
