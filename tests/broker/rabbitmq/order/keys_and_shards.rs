@@ -24,16 +24,19 @@ async fn a_poison_job_is_the_only_dead_letter_of_an_ordered_queue() {
     let url = shared_broker();
     let healthy = (0..60).map(|n| (n % 12, n / 12));
     let fleet = Fleet::new(vec![url.clone()], "poison", [(0, POISON)].into_iter().chain(healthy)).await;
-    let (worker, admin) = (RefCell::new(fleet.spawn()), Admin::new(&url));
-    let dead = format!("{}.dead", fleet.queue.name);
-    eventually("all jobs ended", async || {
-        if worker.borrow_mut().try_wait().unwrap().is_some() {
-            *worker.borrow_mut() = fleet.spawn();
+    let (admin, dead) = (Admin::new(&url), format!("{}.dead", fleet.queue.name));
+    // Each worker has its own time limit, because a busy broker slows down each start.
+    for crashes in 0.. {
+        let (worker, done) = (RefCell::new(fleet.spawn()), fleet.check());
+        assert!(crashes <= 20, "the poison job still runs after {crashes} crashes");
+        let has_ended = || worker.borrow_mut().try_wait().unwrap().is_some();
+        let what = format!("after {crashes} crashes and {done} jobs, the worker crashes or all jobs end");
+        eventually(&what, async || has_ended() || fleet.check() + admin.ready(&dead).await as usize >= 61)
+            .await;
+        if worker.into_inner().wait().unwrap().success() {
+            break;
         }
-        fleet.check() + admin.ready(&dead).await as usize >= 61
-    })
-    .await;
-    worker.into_inner().wait().unwrap();
+    }
     assert_eq!((fleet.check(), admin.ready(&dead).await), (60, 1));
     fleet.delete().await;
 }
