@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::{
     arguments::Known, broker::Broker, cancellations, consume, enqueue, knobs, measure::Effort, memory,
-    observed, retry, round_trip, scan, soak, stalled, start_up, sweeps, table::Row,
+    observed, round_trip, soak, stalled, start_up, sweeps, table::Row,
 };
 
 /// A named benchmark.
@@ -26,17 +26,12 @@ use Run::{InMemory, OnABroker};
 
 /// All scenarios, in output order.
 pub(crate) const SCENARIOS: [Scenario;
-    26 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
+    23 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),
     scenario("enqueue-512", "512 such tasks", OnABroker(enqueue::from_512)),
     scenario("enqueue-many", "a thousand jobs a call", OnABroker(enqueue::many)),
     scenario("consume", "a no-op handler, prefetch 100, a plain queue", OnABroker(consume::plain)),
-    scenario(
-        "events",
-        "events of other services beside ordinary jobs",
-        OnABroker(crate::events::beside_jobs),
-    ),
     long(
         "prefetch",
         "an automatic prefetch beside fixed ones, over round trips and job lengths",
@@ -54,7 +49,6 @@ pub(crate) const SCENARIOS: [Scenario;
         "15 questions a second for a worker that can answer 10",
         OnABroker(crate::overload::answered),
     ),
-    scenario("retry", "20,000 jobs fail once, backoff 1 s", OnABroker(retry::storm)),
     scenario(
         "stalled-queue",
         "enqueue beside a queue that never confirms",
@@ -70,7 +64,6 @@ pub(crate) const SCENARIOS: [Scenario;
         "consuming with metrics and with traces beside without",
         OnABroker(observed::consume),
     ),
-    scenario("scan", "100,000 dead letters looked at", OnABroker(scan::dead_letters)),
     #[cfg(feature = "outbox")]
     scenario("outbox", "the relay, with up to a million rows waiting", OnABroker(crate::outbox::relay)),
     long("soak", "20 minutes of load: its last part beside its first", OnABroker(soak::for_twenty_minutes)),

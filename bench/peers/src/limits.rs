@@ -1,4 +1,4 @@
-//! Jobs with a concurrency for each key: the wait of a new key, the use of a key's places, and the throughput.
+//! Jobs with a concurrency for each key: the wait of a new key, and the use of a key's places.
 
 use std::{
     sync::{
@@ -15,9 +15,8 @@ use riverqueue::sqlx::{self, PgPool, Postgres};
 use tokio::time::sleep;
 
 use crate::{
-    groups::peak_memory,
     median,
-    ours::{Bench, Tracked, purge},
+    ours::{Bench, purge},
     servers::Urls,
     work::{Noop, noop},
 };
@@ -25,9 +24,6 @@ use crate::{
 const SLOTS: usize = 2_000;
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 const JOB: Duration = Duration::from_millis(100);
-
-/// Number of jobs and of keys in the measurement of the throughput.
-const MANY: (u64, u64) = (50_000, 1_000);
 
 /// A job with its key and its length in milliseconds.
 #[derive(Serialize, Deserialize, Job)]
@@ -54,24 +50,12 @@ pub(crate) async fn compare(urls: Urls, rounds: u64) -> Result<()> {
     let program = Program { store, url: urls.rabbitmq, ended: Arc::default(), new_starts: Arc::default() };
     let mut results = Vec::new();
     for round in 0..=rounds {
-        let limited = (0..MANY.0).map(|number| Limited(number % MANY.1, 0, noop(number)));
-        let figures = [
-            program.throughput((0..MANY.0).map(|number| Tracked(noop(number)))).await?,
-            program.throughput(limited).await?,
-            program.used_places(2).await?,
-            program.used_places(50).await?,
-        ];
+        let figures = [program.used_places(2).await?, program.used_places(50).await?];
         eprintln!("round {round}: {figures:.2?}");
         // The first round is a warm-up.
         results.extend((round > 0).then_some(figures));
     }
-    let [tracked, limited, two, fifty] =
-        [0, 1, 2, 3].map(|column| median(results.iter().map(|it| it[column])));
-    let ratio = median(results.iter().map(|it| it[1] / it[0]));
-    println!(
-        "Jobs per second: {tracked:.0} tracked, {limited:.0} on {} keys with two places; ratio {ratio:.2}",
-        MANY.1
-    );
+    let [two, fifty] = [0, 1].map(|column| median(results.iter().map(|it| it[column])));
     println!("Share of a key's places in use, with jobs of {JOB:?}: {two:.2} of 2, {fifty:.2} of 50");
     Ok(())
 }
@@ -101,17 +85,6 @@ pub(crate) async fn wait_behind(urls: Urls) -> Result<()> {
 }
 
 impl Program {
-    /// Returns the jobs per second, from the start of the relay and the worker to the end of the last job.
-    async fn throughput<J: Job<Queue = Bench>>(&self, jobs: impl Iterator<Item = J>) -> Result<f64> {
-        self.fill(jobs).await?;
-        let working = async {
-            let began = Instant::now();
-            until(|| self.ended.load(SeqCst) >= MANY.0).await?;
-            Ok(MANY.0 as f64 / began.elapsed().as_secs_f64())
-        };
-        self.run(working).await
-    }
-
     /// Returns the share of the time in which the places of one key run a job.
     async fn used_places(&self, places: u32) -> Result<f64> {
         let jobs = u64::from(places) * 30;
@@ -200,17 +173,11 @@ impl Program {
                 Ok(())
             },
         );
-        let tracked =
-            FnHandler::<Tracked, _>::with(self.ended.clone(), |ended: Arc<AtomicU64>, _, _| async move {
-                ended.fetch_add(1, SeqCst);
-                Ok(())
-            });
         let worker = self.store.worker_on(queuey::connect(&self.url).await?).close_backend_on_shutdown(true);
         let worker = worker
             .queues(&[Bench::Tracked])
             .allow_missing_handlers()
             .handler(limited)
-            .handler(tracked)
             .concurrency(SLOTS)
             .build()
             .await?;
@@ -231,4 +198,9 @@ pub(crate) async fn until(condition: impl Fn() -> bool) -> Result<()> {
         sleep(Duration::from_millis(2)).await;
     }
     Ok(())
+}
+
+fn peak_memory() -> String {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap_or("unknown").trim().to_owned()
 }

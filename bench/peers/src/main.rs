@@ -8,7 +8,6 @@ mod servers;
 mod work;
 mod ours;
 mod river;
-mod groups;
 mod limits;
 mod store;
 mod bad_day;
@@ -17,8 +16,9 @@ mod fleet;
 mod round_trips;
 mod interference;
 mod bull;
+mod features;
 
-use std::time::Duration;
+use std::{process::ExitCode, time::Duration};
 
 use anyhow::{Context, Result, bail};
 use riverqueue::sqlx::postgres::PgPoolOptions;
@@ -26,8 +26,10 @@ use riverqueue::sqlx::postgres::PgPoolOptions;
 use servers::Servers;
 use work::{COLUMNS, Figures, Plan};
 
-const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | fleet [--only TEXT]... | fleet-load [--only TEXT]... | round-trips [--only TEXT]... | bad-day | interference | tracked | groups | limits | fairness] [--rounds N] [--round-trip MS] [--job MS]";
+const USAGE: &str = "usage: queuey-bench-peers [PART] [--only TEXT]... [--rounds N] [--round-trip MS] [--job MS] [--jobs N] [--bytes N] [--slots N]
+parts: features, store, fleet, fleet-load, round-trips, bad-day, interference, tracked, limits, fairness";
 
+#[derive(Default)]
 struct Arguments {
     rounds: u64,
     round_trip: Duration,
@@ -35,6 +37,10 @@ struct Arguments {
     job: Duration,
     /// Texts of which the name of a turn must contain one. Empty for all turns.
     only: Vec<String>,
+    /// The load and the slots of `features`, unless it has its own.
+    jobs: Option<u64>,
+    bytes: Option<usize>,
+    slots: Option<usize>,
 }
 
 /// A framework with its settings.
@@ -62,7 +68,14 @@ const CONTENDERS: [(Contender, &str, &str); 8] = [
     (Contender::BullDefaults, "BullMQ, defaults", "all since the last snapshot"),
 ];
 
-fn main() -> Result<()> {
+fn main() -> Result<ExitCode> {
+    if std::env::args().nth(1).is_some_and(|word| word == features::COMMAND_ARGUMENT) {
+        return Ok(features::run_command()?);
+    }
+    compare().map(|()| ExitCode::SUCCESS)
+}
+
+fn compare() -> Result<()> {
     let mut words = std::env::args().skip(1).peekable();
     let part = words.next_if(|word| {
         [
@@ -73,7 +86,7 @@ fn main() -> Result<()> {
             "bad-day",
             "interference",
             "tracked",
-            "groups",
+            "features",
             "limits",
             "fairness",
         ]
@@ -83,7 +96,7 @@ fn main() -> Result<()> {
     let Arguments { rounds, round_trip, job, .. } = arguments;
     let is_fleet = matches!(part.as_deref(), Some("fleet" | "fleet-load" | "round-trips"));
     let postgres_options = if is_fleet { fleet::POSTGRES_OPTIONS } else { "" };
-    let servers = Servers::start(round_trip, postgres_options)?;
+    let servers = Servers::start(round_trip, postgres_options, part.as_deref() == Some("features"))?;
     match part.as_deref() {
         Some("store") => return store::compare(&servers.urls, &arguments),
         Some("fleet") => return fleet::compare(&servers, &arguments),
@@ -91,7 +104,7 @@ fn main() -> Result<()> {
         Some("round-trips") => return round_trips::compare(&servers.urls, &arguments),
         Some("bad-day") => return bad_day::compare(&servers.urls, &arguments),
         Some("interference") => return runtime()?.block_on(interference::measure(servers.urls.clone())),
-        Some("groups") => return runtime()?.block_on(groups::compare(servers.urls.clone(), rounds)),
+        Some("features") => return features::compare(&servers.urls, &arguments),
         Some("limits") => return runtime()?.block_on(limits::compare(servers.urls.clone(), rounds)),
         Some("fairness") => return runtime()?.block_on(limits::wait_behind(servers.urls.clone())),
         _ => {}
@@ -168,8 +181,7 @@ async fn turn(contender: Contender, urls: servers::Urls, job: Duration) -> Resul
 }
 
 fn arguments(mut words: impl Iterator<Item = String>) -> Result<Arguments> {
-    let mut arguments =
-        Arguments { rounds: 5, round_trip: Duration::ZERO, job: Duration::ZERO, only: Vec::new() };
+    let mut arguments = Arguments { rounds: 5, ..Arguments::default() };
     while let Some(word) = words.next() {
         let value = words.next().unwrap_or_default();
         let number = || value.parse().with_context(|| format!("`{word}` needs a whole number\n{USAGE}"));
@@ -177,6 +189,9 @@ fn arguments(mut words: impl Iterator<Item = String>) -> Result<Arguments> {
             "--rounds" => arguments.rounds = number()?,
             "--round-trip" => arguments.round_trip = Duration::from_millis(number()?),
             "--job" => arguments.job = Duration::from_millis(number()?),
+            "--jobs" => arguments.jobs = Some(number()?.max(20)),
+            "--bytes" => arguments.bytes = Some(number()?.try_into()?),
+            "--slots" => arguments.slots = Some(number()?.try_into()?),
             "--only" => arguments.only.push(value),
             _ => bail!("unknown option `{word}`\n{USAGE}"),
         }

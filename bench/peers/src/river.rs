@@ -12,7 +12,7 @@ use riverqueue::{
 use crate::work::{Framework, Handler, Noop};
 
 /// Tuned settings: the shortest pause between two fetches that River allows, and a connection for each task.
-const TUNED_COOLDOWN: Duration = Duration::from_millis(1);
+pub(crate) const TUNED_COOLDOWN: Duration = Duration::from_millis(1);
 pub(crate) const TUNED_CONNECTIONS: u32 = 64;
 
 pub(crate) struct River {

@@ -18,6 +18,8 @@ const DATABASE_SERVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../script
 #[derive(Clone, Default)]
 pub(crate) struct Urls {
     pub(crate) rabbitmq: String,
+    /// The broker's management API, if it has one.
+    pub(crate) management: String,
     pub(crate) postgres: String,
     /// Redis with its default settings, and with `appendfsync always`.
     pub(crate) redis: String,
@@ -34,7 +36,11 @@ pub(crate) struct Servers {
 
 impl Servers {
     /// Installs missing servers and starts all. Their addresses have this round trip.
-    pub(crate) fn start(round_trip: Duration, postgres_options: &'static str) -> Result<Self> {
+    pub(crate) fn start(
+        round_trip: Duration,
+        postgres_options: &'static str,
+        has_management: bool,
+    ) -> Result<Self> {
         let node = format!("peers-{}", std::process::id());
         let mut servers = Servers {
             urls: Urls::default(),
@@ -43,8 +49,10 @@ impl Servers {
             databases: Vec::new(),
             postgres_options,
         };
+        let api_port = if has_management { free_port()?.to_string() } else { String::new() };
         servers.urls = Urls {
-            rabbitmq: link::delayed(&servers.broker()?, round_trip)?,
+            rabbitmq: link::delayed(&servers.broker(&api_port)?, round_trip)?,
+            management: if has_management { format!("http://127.0.0.1:{api_port}") } else { String::new() },
             postgres: link::delayed(&servers.database("postgres", true)?, round_trip)?,
             redis: link::delayed(&servers.database("redis", false)?, round_trip)?,
             synced_redis: link::delayed(&servers.database("redis", true)?, round_trip)?,
@@ -60,10 +68,11 @@ impl Servers {
         Ok(String::from_utf8(listed.stdout)?.lines().filter_map(|line| line.trim().parse().ok()).collect())
     }
 
-    fn broker(&self) -> Result<String> {
+    fn broker(&self, api_port: &str) -> Result<String> {
         let started = Command::new(BROKER_NODE)
             .args(["start", "4.3", &self.node, "0"])
             .arg(self.folder.path().join("node"))
+            .env("MGMT_PORT", api_port)
             .env("OWNER", std::process::id().to_string())
             .stderr(Stdio::inherit())
             .output()?;
@@ -74,10 +83,9 @@ impl Servers {
 
     fn database(&mut self, kind: &str, is_durable: bool) -> Result<String> {
         ensure!(Command::new(DATABASE_SERVER).args(["get", kind]).status()?.success(), "{kind} is missing");
-        let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         let mut server = Command::new(DATABASE_SERVER)
             .args(["run", kind])
-            .env("SERVER_PORT", port.to_string())
+            .env("SERVER_PORT", free_port()?.to_string())
             .env("POSTGRES_OPTIONS", self.postgres_options)
             .env("DURABLE", if is_durable { "1" } else { "" })
             .stdin(Stdio::piped())
@@ -87,6 +95,10 @@ impl Servers {
         self.databases.push(server);
         Ok(url.with_context(|| format!("{kind} didn't start"))??)
     }
+}
+
+fn free_port() -> Result<u16> {
+    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
 impl Drop for Servers {
