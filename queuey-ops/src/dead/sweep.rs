@@ -17,8 +17,11 @@ use super::{
 };
 use crate::Letter;
 
-/// Maximum number of messages in a batch. At most this many are processed twice if the process is killed.
-pub(crate) const MAX_BATCH_SIZE: usize = 256;
+/// Maximum number of messages in a batch. At most this many are processed twice if the process is killed, and the manual
+/// allows 256.
+///
+/// A channel to RabbitMQ carries 200 unconfirmed messages, so a larger batch would wait for the broker's disk twice.
+pub(crate) const MAX_BATCH_SIZE: usize = 200;
 
 /// Limit on consecutive failed passes. A sweep retries transient errors until both this limit and
 /// [`RETRY_TIMEOUT`] are exceeded.

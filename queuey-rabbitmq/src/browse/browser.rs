@@ -37,7 +37,7 @@ use super::{
     confirmation::confirmed_level,
     message::from_amqp,
     queue_level::{level, operator_error},
-    windows::{CAUTIOUS_WINDOW_SIZES, FIRST_WINDOW_SIZE, MAX_WINDOWS, next_window_size},
+    windows::{CAUTIOUS_WINDOW_SIZES, FIRST_WINDOW_SIZE, MAX_WINDOWS, count_following, next_window_size},
 };
 use crate::{
     amqp::{
@@ -83,6 +83,8 @@ pub(crate) struct QueueBrowser {
     /// at any time.
     is_only_reader: bool,
     delivered: u64,
+    /// Number of the first messages of the scan that are all removed.
+    removed_front: u64,
     /// Total body size of the delivered messages.
     bytes: u64,
     /// Number of consumers started so far.
@@ -183,6 +185,7 @@ impl QueueBrowser {
             ready: found.ready,
             is_only_reader: has_lock && !has_jobs && found.consumers == 0,
             delivered: 0,
+            removed_front: 0,
             bytes: 0,
             windows: 1,
             window,
@@ -271,13 +274,15 @@ impl QueueBrowser {
     }
 
     async fn ack(&mut self, numbers: &[u64]) -> Result<()> {
-        for number in numbers {
-            let removed = self.channel.basic_ack(*number, BasicAckOptions::default()).await;
+        // One ack for a whole batch costs the broker far less, but it would also remove any earlier message.
+        let (front, others) = numbers.split_at(count_following(self.removed_front, numbers));
+        let acks = front.last().map(|last| (last, true)).into_iter();
+        for (number, multiple) in acks.chain(others.iter().map(|number| (number, false))) {
+            let removed = self.channel.basic_ack(*number, BasicAckOptions { multiple }).await;
             removed.map_err(|error| operator_error(&error, &self.queue))?;
-            if *number >= self.window.first {
-                self.window.unacked -= 1;
-            }
         }
+        self.removed_front += front.len() as u64;
+        self.window.unacked -= numbers.iter().filter(|number| **number >= self.window.first).count() as u16;
         // The broker handles a channel's frames in order, so this reply comes after the acks.
         let sync = self.channel.basic_qos(self.window.size, BasicQosOptions { global: false }).await;
         sync.map_err(|error| operator_error(&error, &self.queue))

@@ -1,4 +1,4 @@
-//! Decides the prefetch of a scan's consumers. No I/O.
+//! Decides the prefetch of a scan's consumers, and the reach of its acks. No I/O.
 
 /// Maximum number of successive consumers in a scan. The broker requeues in order for at most 32 consumers.
 pub(super) const MAX_WINDOWS: usize = 30;
@@ -26,6 +26,11 @@ pub(super) fn next_window_size(windows: usize, unread: u64, average_body_bytes: 
     u16::try_from(size).unwrap_or(u16::MAX).max(FIRST_WINDOW_SIZE)
 }
 
+/// Returns how many of the first delivery tags follow `last` without a gap.
+pub(super) fn count_following(last: u64, tags: &[u64]) -> usize {
+    (last + 1..).zip(tags).take_while(|(next, tag)| next == *tag).count()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -37,6 +42,13 @@ mod tests {
             let size = next_window_size(windows, unread, body_bytes);
             (unread.saturating_sub(size.into()), largest.max(size))
         })
+    }
+
+    #[test]
+    fn a_common_ack_passes_no_kept_message() {
+        let batches: [(u64, &[u64]); 5] =
+            [(0, &[1, 2, 3]), (3, &[4, 5, 7]), (5, &[8, 9]), (0, &[2, 1]), (0, &[])];
+        assert_eq!(batches.map(|(last, tags)| count_following(last, tags)), [3, 2, 0, 0, 0]);
     }
 
     #[test]
