@@ -2,7 +2,7 @@
 
 use std::{
     fmt::{Display, Write},
-    iter,
+    iter, slice,
 };
 
 use uuid::Uuid;
@@ -107,11 +107,31 @@ impl Table {
         existing: Existing,
     ) -> Result<()> {
         let [row] = rows else { return self.insert(tx, rows, existing).await.map(drop) };
-        let names = Vec::from_iter(row.iter().map(|(name, _)| *name));
-        let (verb, on_conflict) = self.conflict_clauses(tx.dialect, &names, existing);
-        let (source, values) = self.as_tuples(&names, rows);
-        let sql = format!("{verb} into {} ({}) {source} {on_conflict}", self.name, names.join(", "));
+        let (sql, values) = self.insert_of_row(tx.dialect, row, existing);
         tx.script_with(&sql, &values).await
+    }
+
+    /// Inserts or replaces a row, and returns it. Unlike a search, this always uses the primary key. MySQL can't run it.
+    pub(crate) async fn insert_returning<R: Record>(
+        &self,
+        tx: &mut Transaction<'_>,
+        row: &Columns<'_>,
+        existing: Existing,
+    ) -> Result<R> {
+        let (sql, values) = self.insert_of_row(tx.dialect, row, existing);
+        tx.query_one(&format!("{sql} returning COLUMNS"), &values).await
+    }
+
+    fn insert_of_row<'a>(
+        &self,
+        dialect: Dialect,
+        row: &'a Columns<'_>,
+        existing: Existing,
+    ) -> (String, Vec<Value<'a>>) {
+        let names = Vec::from_iter(row.iter().map(|(name, _)| *name));
+        let (verb, on_conflict) = self.conflict_clauses(dialect, &names, existing);
+        let (source, values) = self.as_tuples(&names, slice::from_ref(row));
+        (format!("{verb} into {} ({}) {source} {on_conflict}", self.name, names.join(", ")), values)
     }
 
     /// Returns the insert of rows for a [series](super::series), or `None` without rows.
@@ -212,7 +232,8 @@ pub(crate) async fn query_keys<R: Record>(
     let has_large_arrays = tx.dialect == Dialect::Postgres && !tx.is_own();
     for keys in keys.chunks(if has_large_arrays { MAX_ARRAY_KEYS } else { MAX_ROWS }) {
         let mut values = Vec::new();
-        let test = if tx.dialect == Dialect::Postgres {
+        // PostgreSQL expects ten keys in an array. For one, it would plan each call again, or keep a scan of the table.
+        let test = if tx.dialect == Dialect::Postgres && keys.len() > 1 {
             values.push(array(keys));
             in_array(tx, keys.len()).to_owned()
         } else {

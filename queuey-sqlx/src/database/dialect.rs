@@ -144,7 +144,9 @@ impl Dialect {
                 begin_on_postgres(LockWait::Full, IDLE_SCAN_SECONDS, &BY_INDEX)
             }
             (Dialect::Postgres, Mode::Write(wait)) => begin_on_postgres(wait, IDLE_WRITE_SECONDS, &BY_INDEX),
-            (Dialect::Postgres, Mode::Enqueue(wait)) => begin_on_postgres(wait, IDLE_ENQUEUE_SECONDS, &[]),
+            (Dialect::Postgres, Mode::Enqueue(wait)) => {
+                begin_on_postgres(wait, IDLE_ENQUEUE_SECONDS, &BY_INDEX)
+            }
             // A stricter level would take its snapshot before the script's lock.
             // A script waits for open transactions within one statement. `transaction_timeout` exists from PostgreSQL 17.
             (Dialect::Postgres, Mode::Migration) => "begin isolation level read committed; \

@@ -151,8 +151,13 @@ pub(crate) async fn lock_or_create(
     for id in ids {
         let blank =
             SignalRow { id, job_id, owners: owners.to_vec(), name: name.to_owned(), ..SignalRow::default() };
-        SIGNALS.insert(tx, &[blank.to_columns()], Existing::ReplaceExcept(ALL_BUT_JOB)).await?;
-        locked.extend(select(tx, &[id], tx.dialect.for_update()).await?);
+        let (blank, existing) = (blank.to_columns(), Existing::ReplaceExcept(ALL_BUT_JOB));
+        if tx.dialect == Dialect::MySql {
+            SIGNALS.insert(tx, &[blank], existing).await?;
+            locked.extend(select(tx, &[id], tx.dialect.for_update()).await?);
+        } else {
+            locked.push(SIGNALS.insert_returning(tx, &blank, existing).await?);
+        }
     }
     Ok(locked)
 }

@@ -125,22 +125,27 @@ async fn read_on_postgres(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach
     let level = "current_setting('transaction_isolation')";
     let may_read =
         if reach == Reach::Always { "true".to_owned() } else { format!("{level} <> 'serializable'") };
-    // The subqueries hide the number of spans, for which the server would compile the query too. The sources of the last
-    // row seem large without their parameters, so the server replans each call. A plan that was cached for a small table
-    // would scan it for each key of a large transaction.
+    let lows = array(spans.iter().map(|span| *span.start()));
+    let highs = array(spans.iter().map(|span| *span.end()));
+    let mut values = vec![lows, highs];
+    // In the application's transaction, a plan that was cached for a small table would scan it for each key. These sources
+    // of the last row seem large without their parameters, so the server plans each call again.
+    let mut sources = "";
+    if !tx.is_own() {
+        sources = "from generate_series(1, ?::bigint) a, generate_series(1, ?::bigint) b";
+        values.extend(values![1_i64, 1_i64]);
+    }
+    // The subqueries hide the number of spans, for which the server would compile the query.
     let sql = format!(
         "select name, job_id, token, expires_at - NOW_MS, queues, due_at - NOW_MS, {KNOCKS} \
          from unnest((select ?::text[]), (select ?::text[])) span (low, high), lateral ( \
            select * from queuey_once where name between low and high and expires_at - NOW_MS > 0 \
            order by name limit {MAX_SPAN_ROWS}) held \
          where {may_read} \
-         union all select '', '', '', NOW_MS, {level}, null, 0 \
-         from generate_series(1, ?::bigint) a, generate_series(1, ?::bigint) b"
+         union all select '', '', '', NOW_MS, {level}, null, 0 {sources}"
     );
-    let lows = array(spans.iter().map(|span| *span.start()));
-    let highs = array(spans.iter().map(|span| *span.end()));
     let mut glance = Glance::default();
-    let last = glance.add(tx.query(&sql, &values![lows, highs, 1_i64, 1_i64]).await?);
+    let last = glance.add(tx.query(&sql, &values).await?);
     let Some(Found { left_ms: now, queues: level, .. }) = last else {
         return Ok(glance);
     };
