@@ -120,6 +120,11 @@ impl<'a> OwnedKey<'a> {
 
     /// Returns the rows that [`acquire_after`](Self::acquire_after) writes for a free key, in their order.
     pub(crate) fn rows_if_free(self, aliases: &[&'a str]) -> Vec<Key<'a>> {
+        self.pairs_if_free(aliases).into_iter().flat_map(<[_; 2]>::from).collect()
+    }
+
+    /// Returns the same rows for each name of the type: the first row, and the probe of the spare row.
+    pub(crate) fn pairs_if_free(self, aliases: &[&'a str]) -> Vec<(Key<'a>, Key<'a>)> {
         let own = self.details.subject.job_type;
         let mut job_types = sorted_names(own, aliases);
         job_types.dedup();
@@ -127,7 +132,7 @@ impl<'a> OwnedKey<'a> {
         for job_type in job_types {
             let mut key = if job_type == own { self } else { self.only_locking() };
             key.details.subject.job_type = job_type;
-            rows.extend([key.first_row(), key.spare_probe()]);
+            rows.push((key.first_row(), key.spare_probe()));
         }
         rows
     }

@@ -3,7 +3,7 @@
 //! A few statements cover the keys of plain enqueues, and on PostgreSQL all keys that are free or whose holders stay. Each other
 //! job then takes the steps of a single enqueue.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     Result,
@@ -15,7 +15,9 @@ use crate::{
     table::once::{
         claims,
         claims::Holders,
-        glance, keys,
+        glance,
+        glance::{Isolation, Reach},
+        keys,
         keys::{Holder, Key},
         names::{Purpose, RowName},
         unique_keys::KeyChange,
@@ -31,8 +33,10 @@ struct Bid<'a> {
     position: usize,
     job: &'a UniqueEnqueue<'a>,
     name: RowName,
-    /// The rows that the job writes if all are free.
+    /// The first row for each name of the job's type.
     rows: Vec<Key<'a>>,
+    /// The probes of their spare rows.
+    probes: Vec<Key<'a>>,
 }
 
 /// The results so far, by the positions of their jobs.
@@ -113,9 +117,12 @@ async fn take_free<'a>(
     results: &mut Results,
 ) -> Result<Vec<Bid<'a>>> {
     let written = keys::insert_all(tx, &Vec::from_iter(bids.iter().flat_map(|bid| &bid.rows))).await?;
+    let spares = held_spares(tx, &Vec::from_iter(bids.iter().flat_map(|bid| &bid.probes))).await?;
     let mut held = Vec::new();
     for bid in bids {
-        let has_other_holder = bid.names().iter().any(|name| *name != bid.name && !written.contains(name));
+        let has_other_holder =
+            bid.rows.iter().any(|row| row.name != bid.name && !written.contains(&row.name))
+                || bid.probes.iter().any(|probe| spares.contains(&probe.name));
         match (written.contains(&bid.name), has_other_holder) {
             (true, false) => _ = results.insert(bid.position, Acquired::New(bid.name)),
             (false, false) => held.push(bid),
@@ -127,13 +134,22 @@ async fn take_free<'a>(
     Ok(held)
 }
 
+/// Returns those of the spare rows that have a holder. The transaction must have locked their first rows.
+async fn held_spares(tx: &mut Transaction<'_>, probes: &[&Key<'_>]) -> Result<BTreeSet<RowName>> {
+    // Only the holder of that lock can take a spare row, so a read suffices if it sees all commits.
+    let spans = Vec::from_iter(probes.iter().map(|probe| probe.name..=probe.name));
+    let glance = glance::read(tx, &spans, Reach::UnlessStrict).await?;
+    if glance.isolation == Isolation::Lenient {
+        return Ok(glance.rows.into_keys().collect());
+    }
+    let free = keys::insert_all(tx, probes).await?;
+    Ok(probes.iter().map(|probe| probe.name).filter(|name| !free.contains(name)).collect())
+}
+
 impl<'a> Bid<'a> {
     fn new(position: usize, job: &'a UniqueEnqueue<'a>) -> Self {
-        Bid { position, job, name: job.key_name(), rows: job.request().rows_if_free(job.aliases) }
-    }
-
-    fn names(&self) -> Vec<RowName> {
-        self.rows.iter().map(|row| row.name).collect()
+        let (rows, probes) = job.request().pairs_if_free(job.aliases).into_iter().unzip();
+        Bid { position, job, name: job.key_name(), rows, probes }
     }
 
     fn knock(&self) -> RowName {
