@@ -30,6 +30,10 @@ pub(crate) mod skipping;
 /// Maximum number of rows in one insert. Databases limit the number of parameters.
 const MAX_INSERTED_ROWS: usize = 1_000;
 
+/// Sizes of an insert and of its mean row from which the rows [are large](are_large).
+const LARGE_INSERT_BYTES: usize = 512 << 10;
+const LARGE_ROW_BYTES: usize = 4 << 10;
+
 /// The due time of a row that is [`asleep`]: the start of the year 9999.
 const ASLEEP: i64 = 253_370_764_800_000;
 
@@ -58,13 +62,19 @@ pub(crate) async fn insert(
 ) -> Result<()> {
     for rows in cut(rows, MAX_INSERTED_ROWS, |row| row.envelope.len()) {
         // Arrays give all numbers of rows one prepared statement.
-        if tx.dialect == Dialect::Postgres && rows.len() > 1 {
+        if tx.dialect == Dialect::Postgres && rows.len() > 1 && !are_large(rows) {
             series::run(tx, comment(is_polled), Vec::from_iter(insert_of(rows, scope))).await?;
         } else {
             insert_tuples(tx, rows, scope, is_polled).await?;
         }
     }
     Ok(())
+}
+
+/// Returns `true` if PostgreSQL would take longer to parse an array of the rows than to prepare a statement for their number.
+fn are_large(rows: &[OutboxRow]) -> bool {
+    let bytes: usize = rows.iter().map(|row| row.envelope.len()).sum();
+    bytes >= LARGE_INSERT_BYTES.max(rows.len() * LARGE_ROW_BYTES)
 }
 
 /// Returns the time if the rows can be part of a [`series`].

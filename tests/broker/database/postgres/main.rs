@@ -20,6 +20,7 @@ mod claims;
 mod rows_and_keys;
 mod contention;
 mod round_trips;
+mod bulk;
 mod shortcuts;
 mod status;
 mod concurrency;
