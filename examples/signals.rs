@@ -28,7 +28,7 @@ async fn refund(job: Refund, signals: Signals<Refund>) -> JobResult {
     println!("checking order {}", job.order);
     match signals.wait("approval", Duration::from_hours(72)).await? {
         Some(approval) => println!("{} has approved order {}", approval.by, job.order),
-        None => println!("nobody has approved order {} in time", job.order),
+        None => println!("order {} was not approved in time", job.order),
     }
     Ok(())
 }

@@ -66,7 +66,7 @@ impl Outbox {
                 WaitOutcome::Unreadable => {
                     "another signal has arrived, which the handler can't read".to_owned()
                 }
-                _ => "the job has begun this wait anew".to_owned(),
+                _ => "the job has begun this wait again".to_owned(),
             })?;
         }
         let receipt = step(signal.send(&*self.tables)).await?;

@@ -14,7 +14,7 @@ use crate::{database::IDLE_TRANSACTIONS, side::OPEN};
 const ONE_OUTCOME: &str = "a wait has one outcome, which agrees with the receipts of its senders";
 const FULL_WAIT: &str = "a wait never times out before its deadline";
 const FREE: &str = "a wait uses no attempt and no deferral";
-const CANCELS: &str = "a job that is cancelled in its sleep ends, and its sender is told so";
+const CANCELS: &str = "a job that is cancelled in its sleep ends, and its sender learns that";
 
 const ROLE: &str = "job with a signal";
 const NAME: &str = "approval";

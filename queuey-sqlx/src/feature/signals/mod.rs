@@ -1,6 +1,6 @@
 //! The waits of jobs for signals.
 //!
-//! A wait has one row, whose lock decides between the signal, the deadline and the job's end. Whoever writes the outcome also
+//! A wait has one row, whose lock decides between the signal, the deadline and the job's end. The writer of the outcome also
 //! makes the job's outbox row due. Only a sender waits for that lock, so an open transaction of the application blocks no worker.
 
 use queuey_core::{

@@ -161,7 +161,7 @@ async fn a_test_runs_until_the_wait_and_then_sends_a_signal_or_passes_the_deadli
     let run_all = async || {
         let refund = FnHandler::<Refund, _>::new(async |_, ctx| {
             let amount = Signals::<Refund>::of(&ctx).wait(NAME, HOUR).await?;
-            amount.map(drop).ok_or_else(|| JobError::discard_msg("nobody has answered"))
+            amount.map(drop).ok_or_else(|| JobError::discard_msg("no answer has come"))
         });
         let worker = store.worker().allow_missing_handlers().handler(refund);
         let stats = store.run_all(&backend, worker).await.unwrap();
