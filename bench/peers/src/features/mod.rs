@@ -19,7 +19,7 @@ use rows::{Contender, Feature, ROWS, YARDSTICKS};
 pub(crate) use tools::{COMMAND_ARGUMENT, run_command};
 
 /// The larger load of each payload. The smaller one has a tenth of the jobs.
-const LOADS: [Load; 2] = [Load { jobs: 20_000, bytes: 200 }, Load { jobs: 2_000, bytes: 20_000 }];
+const LOADS: [Load; 2] = [Load { jobs: 10_000, bytes: 200 }, Load { jobs: 2_000, bytes: 20_000 }];
 
 const DEFAULT_SLOTS: usize = 16;
 
