@@ -164,8 +164,12 @@ impl<'a> OwnedKey<'a> {
         Key::new(self.spare_row().name, self.job_id, Duration::ZERO)
     }
 
+    pub(crate) fn first_name(self) -> RowName {
+        self.details.subject.name(self.purpose)
+    }
+
     pub(crate) fn first_row(self) -> Key<'a> {
-        self.row(self.details.subject.name(self.purpose))
+        self.row(self.first_name())
     }
 
     fn spare_row(self) -> Key<'a> {

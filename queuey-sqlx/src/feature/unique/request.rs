@@ -60,7 +60,7 @@ impl UniqueEnqueue<'_> {
 
     /// Returns the name of the key, unless another queue set has that.
     pub(crate) fn key_name(&self) -> RowName {
-        self.request().first_row().name
+        self.request().first_name()
     }
 
     /// Returns the lifetime of the rows that remember an enqueue.

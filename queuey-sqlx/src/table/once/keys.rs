@@ -9,7 +9,7 @@ use crate::{
     Result,
     database::{
         Dialect, MAX_ROWS, Transaction, Value,
-        bulk::{array, join},
+        bulk::{Columns, array, join},
         columns, record,
         series::Insert,
         text::storable,
@@ -168,6 +168,18 @@ impl<'a> Key<'a> {
 
     /// Returns the names of the columns, their expressions and their parameters.
     fn columns(&self) -> (Vec<&'static str>, String, Vec<Value<'a>>) {
+        let (names, values): (Vec<_>, Vec<_>) = self.parameters().into_iter().unzip();
+        let places = join(names.iter().map(|name| match *name {
+            "key_mode" => "nullif(?, '')",
+            "due_at" | "latest_at" => "NOW_MS + nullif(?, -1)",
+            // The database's clock may be set back, which must not revive a key without a lifetime.
+            "expires_at" if !self.lifetime.is_zero() => "NOW_MS + ?",
+            _ => "?",
+        }));
+        (names, places, values)
+    }
+
+    fn parameters(&self) -> Columns<'a> {
         let mut columns = columns! { name: self.name, token: self.token, job_id: self.job_id };
         if let Some(details) = self.details {
             let key = if details.mode.is_some() { details.subject.key } else { "" };
@@ -183,15 +195,7 @@ impl<'a> Key<'a> {
         }
         // On MySQL, each assignment sees the earlier assignments, so this must come last.
         columns.extend(columns! { expires_at: self.lifetime });
-        let (names, values): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
-        let places = join(names.iter().map(|name| match *name {
-            "key_mode" => "nullif(?, '')",
-            "due_at" | "latest_at" => "NOW_MS + nullif(?, -1)",
-            // The database's clock may be set back, which must not revive a key without a lifetime.
-            "expires_at" if !self.lifetime.is_zero() => "NOW_MS + ?",
-            _ => "?",
-        }));
-        (names, places, values)
+        columns
     }
 
     /// Keeps the key of any holder for at least this lifetime.
@@ -216,13 +220,10 @@ pub(crate) async fn insert_all(tx: &mut Transaction<'_>, rows: &[&Key<'_>]) -> R
     if rows.is_empty() {
         return Ok(BTreeSet::new());
     }
-    let rows = Vec::from_iter(rows.iter().map(|row| row.columns()));
+    let rows = Vec::from_iter(rows.iter().map(|row| row.parameters()));
     let column = |name: &str, missing: Value<'static>| {
-        array(rows.iter().map(|(names, _, values)| {
-            names
-                .iter()
-                .position(|own| *own == name)
-                .map_or(missing.clone(), |index| values[index].borrowed())
+        array(rows.iter().map(|row| {
+            row.iter().find(|(own, _)| *own == name).map_or(missing.borrowed(), |(_, value)| value.borrowed())
         }))
     };
     let mut values = TEXTS.map(|name| column(name, "".into())).to_vec();
