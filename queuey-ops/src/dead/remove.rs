@@ -49,6 +49,6 @@ pub(super) async fn remove(
     save: impl FnMut(&[Letter]) -> Result<()> + Send,
 ) -> Result<SweepReport> {
     let mut remover = Remover { save, filter, removed: 0, limit, selected: 0 };
-    let Missed { unseen, gone, .. } = sweep(source, &mut remover, &mut History::default()).await?;
+    let Missed { unseen, gone } = sweep(source, &mut remover, &mut History::default()).await?;
     Ok(SweepReport { done: remover.removed, unseen, gone })
 }

@@ -223,8 +223,8 @@ pub(super) async fn replay(source: &SourceQueue, replay: Replay) -> Result<Repla
     let throttle = Throttle::new(replay.rate);
     let (unconfirmed, report) = (HashSet::new(), ReplayReport::default());
     let mut replayer = Replayer { source, replay, throttle, remaining_limit: 0, unconfirmed, report };
-    let Missed { unseen, gone, is_emptied } = sweep(source, &mut replayer, &mut History::default()).await?;
-    let remaining = if is_emptied { source.count().await? } else { source.stable_count().await? };
+    let Missed { unseen, gone } = sweep(source, &mut replayer, &mut History::default()).await?;
+    let remaining = source.stable_count().await?;
     Ok(ReplayReport { unseen, gone, remaining, ..replayer.report })
 }
 

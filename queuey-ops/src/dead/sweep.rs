@@ -49,13 +49,11 @@ pub struct SweepReport {
 pub(crate) struct Missed {
     pub(crate) unseen: u64,
     pub(super) gone: u64,
-    /// True if all messages from before the sweep are removed, so that the broker requeues none of them.
-    pub(super) is_emptied: bool,
 }
 
 impl Missed {
     fn unseen(unseen: u64) -> Self {
-        Missed { unseen, gone: 0, is_emptied: false }
+        Missed { unseen, gone: 0 }
     }
 }
 
@@ -198,9 +196,7 @@ pub(crate) async fn sweep(
             PassOutcome::Complete { gone: 1.. } if std::mem::take(&mut may_be_early) => {
                 let _ = source.stable_count().await;
             }
-            PassOutcome::Complete { gone } => {
-                return Ok(Missed { unseen: 0, gone, is_emptied: state.remaining == 0 });
-            }
+            PassOutcome::Complete { gone } => return Ok(Missed { unseen: 0, gone }),
             PassOutcome::ProcessorError(error) => return Err(error),
             _ if source.progress.is_stopped() => return Ok(Missed::unseen(unseen)),
             // The next pass would end where this one did.
