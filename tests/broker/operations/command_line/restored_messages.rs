@@ -16,7 +16,7 @@ use queuey_tests::simple_queue;
 use crate::command_line::queues_and_workers::run;
 
 /// Number of messages that an operation processes before the crash: two batches.
-const BEFORE_CRASH: u64 = 512;
+const BEFORE_CRASH: u64 = 400;
 
 /// Dead letters, and a backend that reaches them through a proxy.
 struct Scene {
@@ -77,7 +77,7 @@ impl Scene {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_removes_restored_dead_letters_without_a_second_job() {
     let url = shared_broker();
-    for limit in [512, 900] {
+    for limit in [BEFORE_CRASH as usize, 900] {
         let scene = Scene::new(&url, "restored_replay", 1_000).await;
         let Scene { yard, letters, .. } = &scene;
         let replay = Replay::of(Filter::new().cause("exhausted")).limit(limit as u64);
@@ -118,7 +118,7 @@ async fn a_move_keeps_and_reports_messages_without_an_id_that_may_be_restored() 
     let put = scene.yard.backend.put(&scene.yard.dead_queue(), &vec![Message::new("ping"); 600]).await;
     assert!(put.iter().all(Result::is_ok));
     let report = scene.move_through_a_crash().await;
-    assert_eq!((report.moved, report.remaining, report.unconfirmed), (600, 512, 512));
+    assert_eq!((report.moved, report.remaining, report.unconfirmed), (600, BEFORE_CRASH, BEFORE_CRASH));
     scene.yard.end().await;
 }
 
