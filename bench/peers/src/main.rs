@@ -37,7 +37,7 @@ struct Arguments {
     job: Duration,
     /// Texts of which the name of a turn must contain one. Empty for all turns.
     only: Vec<String>,
-    /// The load and the slots of `features`, unless it has its own.
+    /// The load and the slots of `features`. `None` keeps its default.
     jobs: Option<u64>,
     bytes: Option<usize>,
     slots: Option<usize>,

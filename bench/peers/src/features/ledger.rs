@@ -50,7 +50,7 @@ pub(super) struct Payload {
     pub(super) text: String,
 }
 
-/// What a handler must do with one run.
+/// The result that a handler must give one run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Succeed,

@@ -30,8 +30,10 @@ pub(crate) mod skipping;
 /// Maximum number of rows in one insert. Databases limit the number of parameters.
 const MAX_INSERTED_ROWS: usize = 1_000;
 
-/// Sizes of an insert and of its mean row from which the rows [are large](are_large).
+/// Size of an insert from which its rows can [be large](are_large).
 const LARGE_INSERT_BYTES: usize = 512 << 10;
+
+/// Mean size that the rows of such an insert must also reach.
 const LARGE_ROW_BYTES: usize = 4 << 10;
 
 /// The due time of a row that is [`asleep`]: the start of the year 9999.
