@@ -14,6 +14,7 @@ use std::{
 
 use lapin::{Queue, types::ShortString};
 use parking_lot::Mutex;
+use tokio::sync::OnceCell;
 
 /// Age from which a quorum queue survives a crash of its node: the node's second, and a margin.
 const SAFE_AGE: Duration = Duration::from_millis(1_200);
@@ -24,12 +25,17 @@ const MIN_CREATION_TIME: Duration = Duration::from_millis(2);
 /// Multiple of the shortest round trip that the jitter of a network explains.
 const JITTER: f64 = 1.5;
 
+/// Number of requests that must all be slow before a slow link explains a slow declare.
+const PROBES: usize = 8;
+
 /// The quorum queues that a backend may have just created. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct NewQueues {
     observed: Arc<Mutex<Observed>>,
     /// Has one weak reference for each pending declare.
     pending: Arc<()>,
+    /// Is set once the [`PROBES`] have been answered.
+    probed: Arc<OnceCell<()>>,
 }
 
 #[derive(Debug, Default)]
@@ -38,6 +44,13 @@ struct Observed {
     round_trip: Option<Duration>,
     /// The time of the reply to each recent declare that may have created its queue, and its [`Declare::travel_time`].
     declares: HashMap<ShortString, (Instant, Duration)>,
+}
+
+impl Observed {
+    /// Returns true if the network alone can have taken `travel_time`.
+    fn explains(&self, travel_time: Duration) -> bool {
+        travel_time < self.round_trip.unwrap_or_default().mul_f64(JITTER)
+    }
 }
 
 /// A successful declare of a quorum queue.
@@ -57,12 +70,13 @@ impl NewQueues {
         observed.round_trip = Some(observed.round_trip.map_or(took, |known| known.min(took)));
     }
 
-    /// Awaits the declare of a quorum queue, and notes the queue if it may be new.
-    pub(crate) async fn watch(
+    /// Awaits the declare of a quorum queue, and notes the queue if it may be new. `probe` is a request without effect.
+    pub(crate) async fn watch<F: Future<Output = lapin::Result<bool>>>(
         &self,
         declaring: impl Future<Output = lapin::Result<Queue>>,
+        probe: impl Fn() -> F,
     ) -> lapin::Result<Queue> {
-        let _pending = Arc::downgrade(&self.pending);
+        let pending = Arc::downgrade(&self.pending);
         let pending_before = Arc::weak_count(&self.pending);
         let sent = Instant::now();
         let queue = declaring.await?;
@@ -71,8 +85,31 @@ impl NewQueues {
             concurrent: pending_before.max(Arc::weak_count(&self.pending)) as u32,
             is_in_use: queue.message_count() > 0 || queue.consumer_count() > 0,
         };
+        drop(pending);
         self.note_declare(queue.name(), declare);
+        self.check_slow_link(declare, probe).await?;
         Ok(queue)
+    }
+
+    /// Measures the link once, if only its slowness speaks against a creation. The few requests of a start are also slow
+    /// on a busy node.
+    async fn check_slow_link<F: Future<Output = lapin::Result<bool>>>(
+        &self,
+        declare: Declare,
+        probe: impl Fn() -> F,
+    ) -> lapin::Result<()> {
+        let probing = || async {
+            for _ in 0..PROBES {
+                let sent = Instant::now();
+                probe().await?;
+                self.note_round_trip(sent.elapsed());
+            }
+            lapin::Result::Ok(())
+        };
+        if declare.travel_time().is_some_and(|time| self.observed.lock().explains(time)) {
+            self.probed.get_or_try_init(probing).await?;
+        }
+        Ok(())
     }
 
     fn note_declare(&self, queue: &ShortString, declare: Declare) {
@@ -89,7 +126,7 @@ impl NewQueues {
     pub(crate) fn safe_from(&self, queue: &str, publish_timeout: Duration) -> Option<Instant> {
         let observed = self.observed.lock();
         let (declared_at, travel_time) = *observed.declares.get(queue)?;
-        if travel_time < observed.round_trip.unwrap_or_default().mul_f64(JITTER) {
+        if observed.explains(travel_time) {
             return None;
         }
         Some(declared_at + SAFE_AGE.min(publish_timeout / 2)).filter(|safe| *safe > Instant::now())
@@ -106,6 +143,8 @@ impl Declare {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
 
     const TIMEOUT: Duration = Duration::from_secs(30);
@@ -140,12 +179,24 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_later_round_trip_corrects_a_slow_first_one() {
-        let queues = declared(&[40], 8, 1, false);
-        assert_eq!(queues.safe_from("q", TIMEOUT), None);
-        queues.note_round_trip(Duration::from_millis(1));
-        assert!(queues.safe_from("q", TIMEOUT).is_some());
+    #[tokio::test]
+    async fn slow_first_replies_are_checked_once_before_they_explain_a_slow_declare() {
+        for (round_trip_ms, is_in_use, probes) in [(900, false, PROBES), (900, true, 0), (1, false, 0)] {
+            let queues = declared(&[round_trip_ms], 500, 1, is_in_use);
+            assert_eq!(queues.safe_from("q", TIMEOUT).is_some(), round_trip_ms == 1);
+            let sent = Cell::new(0);
+            let probe = || {
+                sent.set(sent.get() + 1);
+                std::future::ready(Ok(true))
+            };
+            let declare = Declare { took: Duration::from_millis(500), concurrent: 1, is_in_use };
+            queues.check_slow_link(declare, probe).await.unwrap();
+            assert_eq!(queues.safe_from("q", TIMEOUT).is_some(), !is_in_use);
+
+            queues.observed.lock().round_trip = Some(Duration::from_millis(round_trip_ms));
+            queues.check_slow_link(declare, probe).await.unwrap();
+            assert_eq!(sent.get(), probes);
+        }
     }
 
     #[test]

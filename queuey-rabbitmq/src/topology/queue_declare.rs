@@ -1,6 +1,6 @@
 //! Declares a single queue and classifies the errors.
 
-use lapin::options::QueueDeclareOptions;
+use lapin::options::{ChannelFlowOptions, QueueDeclareOptions};
 use queuey_core::{Error, Result};
 
 use super::arguments::QueueSpec;
@@ -101,8 +101,9 @@ pub(super) async fn ensure_channel<'a>(
 /// Declares one queue. If that may have created a quorum queue, the first publishes to it wait.
 pub(crate) async fn declare_queue(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
     let declaring = channel.queue_declare(spec.name.clone(), spec.options(), spec.arguments.clone());
+    let probe = || channel.channel_flow(ChannelFlowOptions { active: true });
     let declared =
-        if spec.is_quorum() { channel.new_queues().watch(declaring).await } else { declaring.await };
+        if spec.is_quorum() { channel.new_queues().watch(declaring, probe).await } else { declaring.await };
     declared.map(drop).map_err(|error| DeclareError::for_spec(error, spec))
 }
 
