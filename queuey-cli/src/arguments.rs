@@ -62,6 +62,10 @@ pub(crate) enum Command {
     /// discarded. In `--json`, `status` and `group` are null unless the database has them, and the outer
     /// `state` describes only the search. If the broker is unreachable, the command prints a stored status
     /// and exits with 4
+    ///
+    /// The `state` is `waiting`, `running` or `settling` for a job in a worker, `on_broker` for a delayed job, and `in_outbox`
+    /// for one that is unpublished or waits for a signal. A job that has ended is `succeeded`, `discarded`, `cancelled` or
+    /// `dead`, or `finished` if only its mark is left. Any other job is `unknown`
     Job(JobArgs),
     /// Lists the tracked jobs and the members of groups in `--database`, the newest first
     ///
@@ -74,6 +78,9 @@ pub(crate) enum Command {
     /// Exits with 0 if the signal has counted, and with 1 if an earlier signal, the deadline or the job's end has come first. A
     /// signal that precedes its wait is kept. Only the handler checks the value's type: an unreadable value fails the attempt,
     /// and another signal replaces it
+    ///
+    /// The value is JSON of at most 64 KiB. In `--json`, `receipt` is `woken`, `kept` or `replaced` if the signal has counted,
+    /// and otherwise `already_signalled`, `timed_out` or `ended`
     Signal(SignalArgs),
     /// Counts members of groups as discarded, so that `then` can follow without them. Needs `--database`
     ///
@@ -84,6 +91,9 @@ pub(crate) enum Command {
     ///
     /// Delete their dead letters first, because a replay would repeat what a job has committed. Each id of a job reads all
     /// marks. Exits with 4 if it skips an id, or with 1 if it skips all
+    ///
+    /// Skips a group that has yet to end, a member of an existing group, and a tracked job that has neither ended nor is overdue.
+    /// A waived or cancelled member may keep a status without errors and cursor, which stops it from running
     Erase(EraseArgs),
     /// Enqueues a job, after checking its payload against its type. Needs the command line in your own program
     ///

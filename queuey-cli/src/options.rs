@@ -15,6 +15,9 @@ pub(crate) struct GlobalOptions {
     ///
     /// Uses the broker's login and certificates. `$HTTP_PROXY` is ignored, because the proxy would see the
     /// login; set `$QUEUEY_MGMT_PROXY` instead
+    ///
+    /// Without the API, `queue move --holds` and `topology prune` refuse to run, `queue peek` and the filters of `queue move`
+    /// refuse quorum queues, `queue retire` needs `--blind`, and `queue wait` needs a control log and refuses ordered queues
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) mgmt_url: Option<String>,
     /// The database with the outbox: postgres://…, mysql://… or sqlite:FILE. Default: $QUEUEY_DATABASE_URL
@@ -34,6 +37,8 @@ pub(crate) struct GlobalOptions {
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) spec: Option<PathBuf>,
     /// Append one line for each change to this file: who, what, and the result. Default: $QUEUEY_AUDIT_LOG
+    ///
+    /// The user's name comes from $USER, $LOGNAME or $USERNAME
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) audit_log: Option<PathBuf>,
     /// The suffix of dead-letter queue names

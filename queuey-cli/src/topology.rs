@@ -27,6 +27,10 @@ pub(crate) enum TopologyCommand {
     /// Compares the program's queues with those on the broker and suggests fixes. Changes nothing
     ///
     /// Needs the configure permission
+    ///
+    /// A queue is `fine`, is missing (`create`), has other arguments (`change`), is the old name of a renamed queue (`replaced`),
+    /// or has your prefix without being declared (`unknown`). `stale` marks an intake queue or a binding that no job needs, and
+    /// `problem` a risk such as a harmful policy
     Plan,
     /// Runs the same comparison as `plan` but prints only the problems, for use in CI
     ///

@@ -80,6 +80,9 @@ impl<T: QueueOwner> DashboardAccess for T {}
 /// database, the list of queues adds the jobs in the outbox. Those counts can be half a minute old. Quorum queues don't
 /// report their oldest job, so the page estimates an upper bound from the job that started last. A payload of more than
 /// 32,768 characters is shortened, and can't be edited.
+///
+/// The page Workers keeps the row of a worker that has vanished without stopping, if this dashboard has seen it before. If any
+/// field is hidden, so are the names of waits and all unreadable signals.
 #[must_use]
 pub struct Dashboard {
     backend: Result<Arc<dyn Operate>, Failure>,

@@ -59,7 +59,7 @@ use syn::DeriveInput;
 /// | `dead_letter_expired = true` | `true` for a new queue with `message_ttl` | a classic queue keeps the messages that the broker drops as dead letters |
 /// | `dead_letter_queue = "dlq"` | `{queue}.dead` | an existing queue for the dead letters |
 /// | `dead_letter_exchange = "dlx"`, `dead_letter_key = "k"` | none | an existing exchange that leads to that queue, and the routing key |
-/// | `ack_timeout = "2h"` | 30 min; a day on RabbitMQ 4.3 | time limit to ack a delivery; quorum only |
+/// | `ack_timeout = "2h"` | a day on RabbitMQ 4.3, otherwise 30 min | time limit to ack a delivery; quorum only. Without it, queuey's own limits assume 30 min |
 /// | `max_deferrals = 50` | 1,000 | maximum deferrals before a job is dead-lettered |
 /// | `shards = 8` | no order | number of shards of a quorum queue whose jobs run in order per `key` |
 /// | `on_retry = "overtake"` | `"wait"` | lets later jobs of a key run while a job waits for its retry |
@@ -82,7 +82,7 @@ use syn::DeriveInput;
 ///
 /// | key | default | meaning |
 /// |---|---|---|
-/// | `max_attempts = 5` | 3 | total attempts including the first, at least 1 |
+/// | `max_attempts = 5` | no limit | total attempts including the first, at least 1 |
 /// | `backoff = "fixed"` | `"exponential"` | `"none"`, `"fixed"`, `"exponential"` or `"steps"` |
 /// | `delay = "30s"` | required | fixed only: delay before each retry |
 /// | `base = "1s"` | `"1s"` | exponential only: first delay |
@@ -204,6 +204,9 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 ///
 /// In a pattern, `*` matches one word between dots, and `#` any number of words. A fanout exchange takes `key = ""`.
 ///
+/// During a deploy that adds a routing key, its events wait for the new release. On an ordered queue, they delay their order keys,
+/// unless a new worker takes the subscription over within eight seconds. So run the worker right after `build()`, which binds the key.
+///
 /// # Recurring jobs
 ///
 /// Each `#[job(…)]` may contain one schedule. A schedule enqueues the type's default value, so the type must
@@ -310,8 +313,8 @@ pub fn derive_event(item: TokenStream) -> TokenStream {
 /// - a function without a job as its first parameter
 /// - `self`, `impl Trait`, references and `#[cfg]` in parameters
 ///
-/// The compiler reports further parameters other than `JobContext`, `State<T>`, `NextJob<J>` and
-/// `queuey_sqlx::Progress`, an unsupported return type, and a future that isn't `Send`.
+/// The compiler reports further parameters other than `JobContext`, `State<T>`, `NextJob<J>`,
+/// `queuey_sqlx::Progress` and `queuey_sqlx::Signals<J>`, an unsupported return type, and a future that isn't `Send`.
 #[proc_macro_attribute]
 pub fn handler(keys: TokenStream, item: TokenStream) -> TokenStream {
     handler::attribute(keys.into(), &item.into()).into()

@@ -183,6 +183,8 @@ impl RabbitMqOptions {
     }
 
     /// Sets the suffix of the names of dead-letter queues. Default: `.dead`.
+    ///
+    /// The command line then needs `--dead-suffix`.
     #[must_use]
     pub fn dead_suffix(self, suffix: impl Into<String>) -> Self {
         Self { dead_suffix: suffix.into(), ..self }
@@ -208,6 +210,8 @@ impl RabbitMqOptions {
 
     /// Shares the rates of classic queues through quorum queues, so that no other node's failure stops them.
     /// Default: `false`.
+    ///
+    /// Once all workers have the option, delete each existing `{name}.rate-permits`.
     #[must_use]
     pub fn replicated_permits(self, enabled: bool) -> Self {
         Self { replicated_permits: enabled, ..self }
@@ -318,6 +322,8 @@ impl RabbitMqOptions {
     }
 
     /// Sets the AMQP heartbeat, rounded down to whole seconds and at least 1 s. Default: 30 s.
+    ///
+    /// Connections whose work another worker must take over soon, such as that of the intake queues, always have 2 s.
     #[must_use]
     pub fn heartbeat(self, interval: Duration) -> Self {
         Self { heartbeat: interval, ..self }

@@ -142,7 +142,7 @@ pub(crate) struct ReplayArgs {
     /// Replay to this queue instead of the original queues
     #[arg(long, value_name = "QUEUE")]
     pub(crate) to: Option<String>,
-    /// Keep the attempt counts. Dead letters with the cause `exhausted` are skipped
+    /// Keep the attempt counts, and the priority of the last attempt. Dead letters with the cause `exhausted` are skipped
     #[arg(long)]
     pub(crate) keep_attempts: bool,
     /// Give each job a new id

@@ -73,8 +73,7 @@ enum OutboxCommand {
     Limit(limits::LimitArgs),
     /// Creates or updates the tables
     ///
-    /// No other command creates a SQLite file. `doctor` doesn't report missing tables for tracked jobs and
-    /// groups, without which `job` and the dashboard show no statuses
+    /// No other command creates a SQLite file. Waits up to ten minutes for open transactions, and programs may keep running
     Migrate(scripts::MigrateArgs),
     /// Publishes the rows of `--scope`, or the rows without a scope, until Ctrl-C or SIGTERM. First declares the
     /// queues of `--spec`, whose renames and shards the relay then follows

@@ -65,6 +65,9 @@ pub(super) struct MigrateArgs {
     #[arg(value_parser = clap::value_parser!(u8).range(..=i64::from(LATEST_VERSION)))]
     from: u8,
     /// Also add the optional index that lists and counts the unsuccessful states of tracked jobs
+    ///
+    /// Add it from one process, without a pooler. With `--print`, its statement comes last, and must run outside a transaction on
+    /// PostgreSQL
     #[arg(long)]
     pub(super) state_index: bool,
 }

@@ -57,6 +57,22 @@ const VARIABLE: &str = "QUEUEY_CONTRACT";
 /// Adding or removing a job's order key is harmless. The file may have CRLF line ends or a byte order mark. A file
 /// of format 1 has fewer payloads and checks, and passes until the program changes; `update` converts it.
 ///
+/// These changes fail, also in nested types:
+///
+/// | Change | Passes if |
+/// |---|---|
+/// | rename or remove a queue | another queue `drains` it, and it has no `shards` |
+/// | rename or remove a job | a job has that name as its `alias` |
+/// | add a field | it is an `Option` or has `#[serde(default)]` |
+/// | rename a field or variant | it has `#[serde(alias)]` |
+/// | move a job with a `key`, or shorten its list of queues | its new queue `drains` the old one |
+/// | remove a field | the job `ignores` it |
+/// | remove a variant, alias, `signal` or `drains`, narrow a type, or change an omitted field's default | never |
+/// | change a queue's fixed key or a job's order key | never |
+/// | change the key of a job with `unique` | it is `"until_started"` |
+/// | remove a binding, or rename or move a job with `on` | its new queue `drains` the old one, and it keeps its name and bindings |
+/// | change the name of the control log | workers still find the old log, as with `drains` |
+///
 /// # Panics
 ///
 /// Panics with the affected jobs and fields, and the safe way for each.

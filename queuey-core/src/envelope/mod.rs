@@ -46,6 +46,22 @@ const MAX_CORRELATION_ID_BYTES: usize = 255;
 /// assert!(envelope.to_bytes().ends_with(br#""payload":{"to":"ada"},"shard":7}"#));
 /// # Ok::<(), queuey::error_details::EnvelopeError>(())
 /// ```
+///
+/// # JSON
+///
+/// The public fields have the same names in the JSON, and those after `enqueued_at_ms` are optional, except `payload`. The JSON
+/// also has these fields:
+///
+/// | Field | Meaning |
+/// |---|---|
+/// | `order_key` | `key` and `shards`; the shard is the key's 32-bit FNV-1a, halves XORed, modulo `shards` |
+/// | `metadata` | object with string values; queuey's own keys start with `queuey.`, such as `queuey.tag.{tag}` |
+/// | `traceparent`, `tracestate` | W3C trace context, ignored if invalid |
+/// | `expires_after_ms`, `run_lock` | expiry, and name of a schedule's lock |
+/// | `exact_fields` | `true` if a worker must not drop a field of the payload |
+/// | `chain`, `question`, `tracked` | the later jobs, the asker, or `true`; `job_type` then has a prefix such as `chain:`, and `tracked:` follows the other two |
+///
+/// queuey writes further fields for its own use, with the prefixes `limited:` and `signals:`.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Envelope {

@@ -43,9 +43,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// - All other errors mean that the job is not enqueued. They include `NotConnected`, `GaveUp`, `Blocked`,
 ///   `Unroutable`, `Unavailable`, `TooLarge`, `AccessRefused`, `UnknownQueue` and `DelayTooLong`.
 ///
-/// In the first two cases, enqueue again with the same job id, so that a handler can detect a duplicate. Only
-/// `Unconfirmed` contains the id. To know it in both cases, set it before the first enqueue with
-/// [`EnqueueOptions::job_id`](crate::EnqueueOptions::job_id).
+/// In the first two cases, enqueue again with the job id that the error contains, so that a handler can detect a duplicate.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -236,6 +234,8 @@ pub enum Error {
         what: String,
     },
     /// A consumed message is not a valid envelope, and was dead-lettered.
+    ///
+    /// For the messages of another service, subscribe to them instead of binding the queue yourself.
     #[error("a message on queue `{queue}` is malformed: {reason}")]
     Malformed {
         /// Queue that the message was consumed from.
@@ -246,6 +246,8 @@ pub enum Error {
         body: Body,
     },
     /// The queue exists, but the broker node that hosts it is down.
+    ///
+    /// Restart that node.
     #[error("queue `{queue}` is unavailable: {why}; try again when the node that hosts it is back")]
     Unavailable {
         /// The queue's name.
@@ -317,6 +319,8 @@ pub enum BuildError {
         second: (&'static str, Place),
     },
     /// A handler takes a state that the worker was not given.
+    ///
+    /// `Arc<T>` and `T` are different types. A worker from `store.worker()` has its `Store` as a state.
     #[error("handler {handler} takes a `State<{state}>`: {}", missing_state_hint(.state, .similar))]
     MissingState {
         /// The type of the state.

@@ -14,8 +14,11 @@ use crate::{BoxError, Job, QueueSet, backend::IntakeOwner, job::uniqueness::NotU
 /// unreadable message has its `source`, `exchange`, `routing_key`, properties and headers, and `body` or
 /// `body_base64`.
 ///
-/// A JSON body may be UTF-8, UTF-16 or ISO-8859-1, with the `content-encoding` `gzip` or `deflate`. An empty body
-/// counts as `null`. Unknown fields are ignored, with one warning for each. A binary property arrives in hexadecimal
+/// A JSON body may have the `content-encoding` `gzip` or `deflate`. Its text is UTF-8, unless a byte order mark, the content type's
+/// `charset` or the `content-encoding` names another character set, such as `windows-1252`. A body that is valid UTF-8 stays so under
+/// such a `content-encoding`, because clients often put their system's character set there.
+///
+/// An empty body counts as `null`. Unknown fields are ignored, with one warning for each. A binary property arrives in hexadecimal
 /// digits.
 ///
 /// `queuey stats` counts an intake queue with the queue of its job, and also a source while a worker that follows the

@@ -198,6 +198,8 @@ impl<J: Job> FnBatchHandler<J, ()> {
 
 impl<J, F> FnBatchHandler<J, F> {
     /// Sets the maximum time that a received job waits for its batch to fill. Default: 500 ms.
+    ///
+    /// It is at most 7.5 minutes, or a quarter of the queue's `ack_timeout` if that is set.
     #[must_use]
     pub fn within(self, within: Duration) -> Self {
         Self { within, ..self }

@@ -13,6 +13,12 @@ use std::time::Duration;
 ///
 /// [`build()`](crate::WorkerBuilder::build) refuses a breaker for a batch, for an ordered job, and for a job that shares its
 /// concurrency group with another type.
+///
+/// An open breaker may choose a retry as its try. If that fails, a new job may try at once, and only the other retries wait for
+/// the next pause. A type whose keys have breakers counts as failing only if at least three keys fail.
+///
+/// Even in a large backlog, two jobs of each key return within 32 s of the closing. A key that recovers among a hundred hanging
+/// ones can wait about ten minutes for its try.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Breaker {
     pub(crate) failures: u16,

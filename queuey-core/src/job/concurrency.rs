@@ -19,6 +19,8 @@
 ///   delayed rows of the outbox, and leave it at 100 a second.
 /// - If a published job doesn't reach a worker, as after a purge or in a paused queue, the key's next job follows after 30 s. That
 ///   time doubles, up to an hour, until a job arrives in time.
+/// - A schedule with `overlap = false` has one held run that is yet to start, and skips the further ones.
+/// - Only a relay publishes held jobs, and the worker's health reports a missing one. The pause of a key can end two seconds late.
 /// - If `rate_by` differs from `concurrency_by`, a job that waits for its rate lets the next job pass. That backlog waits on the broker.
 /// - A group keeps the backlogs of eight job types or queues apart. With more, a type that can't start may delay another.
 /// - The relay needs about a minute to hold a million new jobs. Newer jobs pass meanwhile, unless they have an order key or lie

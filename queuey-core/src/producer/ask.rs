@@ -27,6 +27,9 @@ impl<Q: QueueSet> Producer<Q> {
     /// recent run time, and below nine tenths of the limit. A question waits for its batch to fill for at
     /// most half of its remaining time.
     ///
+    /// The metric `queuey_questions_total` counts a discarded question as `expired`, a late or unpublished answer as `dropped`,
+    /// and a dropped future as `abandoned`. If the broker itself drops or dead-letters the job, the call times out.
+    ///
     /// # Errors
     ///
     /// [`Error::Unanswered`] with the [reason](Unanswered), or an [error of the enqueue](Producer#errors).

@@ -13,6 +13,9 @@ impl<Q: QueueSet> Producer<Q> {
     ///
     /// The producer's hooks also see events. Errors name `exchange:{name}` in place of a queue.
     ///
+    /// The property `timestamp` is the time of the call or the end of its delay, in Unix seconds. The headers may have 32 KiB
+    /// together, and lack the metadata whose keys start with `queuey.`.
+    ///
     /// # Errors
     ///
     /// [`Error::Unroutable`] if its exchange is missing, or if no queue gets it and its type doesn't allow that.

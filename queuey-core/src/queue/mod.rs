@@ -179,7 +179,7 @@ pub struct QueueConfig {
     /// The routing key for `dead_letter_exchange`. Default: `None`, the name of `dead_letter_queue`.
     pub dead_letter_key: Option<String>,
     /// Time that a delivery may stay unacknowledged. Quorum queues only. Default: `None`, which uses the
-    /// broker's timeout (30 min unless configured).
+    /// broker's timeout (24 hours on RabbitMQ 4.3).
     pub ack_timeout: Option<Duration>,
     /// Maximum number of deferrals before a job is dead-lettered. `None` means no limit. Default: 1,000.
     pub max_deferrals: Option<u32>,
@@ -280,6 +280,9 @@ impl QueueConfig {
     ///
     /// By default, a queue with a [`message_ttl`](Self::message_ttl()) keeps them, unless it already exists without
     /// that argument.
+    ///
+    /// The route for these messages is a fixed argument. With `true`, an existing queue must have it, and with `false` must lack
+    /// it. The keys of the dead-letter queue can change only on a queue without that route.
     #[must_use]
     pub fn dead_letter_expired(self, keep: bool) -> Self {
         Self { dead_letter_expired: Some(keep), ..self }
@@ -324,6 +327,9 @@ impl QueueConfig {
 
     /// Sets whether a retry has the priority with which its job was enqueued, instead of that of its type or
     /// queue. Default: true.
+    ///
+    /// With this option or with [`deferral_keeps_priority`](Self::deferral_keeps_priority()), a replay has that priority too.
+    /// Otherwise it has the priority of its last attempt, or 0 if it was ever deferred.
     #[must_use]
     pub fn retry_keeps_priority(self, keeps: bool) -> Self {
         Self { retry_keeps_priority: keeps, ..self }
@@ -353,6 +359,9 @@ impl QueueConfig {
     /// Workers consume both queues, but never create or change the old queue. Retries, deferrals and dead
     /// letters of the old queue's jobs belong to the new queue. It also keeps the old queue's cancellations, pauses, events and
     /// schedules.
+    ///
+    /// A pause or a resume of either name applies to both, and workers follow the marker queues of both names. After the removal
+    /// of this key, the new name keeps the pause, and only its marker counts.
     #[must_use]
     pub fn drains(self, queue: impl Into<String>) -> Self {
         Self { drains: Some(queue.into()), ..self }

@@ -26,6 +26,9 @@ impl QueueConfig {
     ///
     /// On RabbitMQ, the first start creates two queues for each shard. If that takes more than a third of the
     /// `publish_timeout`, it logs a warning and continues in the background. An enqueue then fails while its shard is missing.
+    ///
+    /// A worker that lacks a job's handler, one of its fields, or a layer of its store offers that shard to the other workers.
+    /// Only a job's first and latest error survive a change of workers.
     #[must_use]
     pub fn shards(self, shards: u16) -> Self {
         Self { shards: Some(shards), ..self }

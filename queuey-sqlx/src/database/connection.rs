@@ -9,8 +9,8 @@ use crate::{Error, Result};
 
 /// The application's connection or transaction, in the database of its [`Store`](crate::Store).
 ///
-/// Wrap each error of the library with [`Error::of_library`](crate::Error::of_library). The manual has tested
-/// implementations to copy, in `docs/recipes/database-adapter.md`.
+/// Wrap each error of the library with [`Error::of_library`](crate::Error::of_library). The repository has tested
+/// implementations to copy, in `examples/adapters`.
 pub trait Connection: Send {
     /// Returns `true` inside a transaction.
     fn has_transaction(&mut self) -> bool;

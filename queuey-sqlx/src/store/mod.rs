@@ -152,6 +152,9 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// For `channel_binding=require`, queuey checks the host instead, because sqlx has no channel binding.
     /// A TLS parameter that neither the manual nor sqlx has is refused.
     ///
+    /// The pool pings your connections in its hook `before_acquire`. If you copy its options and replace that hook, turn
+    /// `test_before_acquire` on again.
+    ///
     /// # Errors
     ///
     /// [`Error::Database`] if the address is invalid or demands a TLS that fails, or if the database refuses the login or is

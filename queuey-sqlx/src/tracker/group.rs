@@ -43,6 +43,10 @@ type Prepared = queuey_core::Result<(Envelope, Duration)>;
 /// members and follow-ups, and applies the deadline. Each follow-up is enqueued at most once, under a fixed id, and
 /// finds its group with [`JobContext::group`].
 ///
+/// A group with a dead member is kept for 400 days, and its members lose their errors after the
+/// [`retention`](Tracker::retention). It is also kept that long if a follow-up stays dead, or runs in a worker without a tracker.
+/// Its errors then stay for 90 days.
+///
 /// # Examples
 ///
 /// ```

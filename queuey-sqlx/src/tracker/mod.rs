@@ -176,6 +176,8 @@ impl<DB: Database> Tracker<DB> {
     ///
     /// Within this time, the duplicate of a succeeded job repeats the stored answer and continues its chain, without a
     /// run. It does run again, from its cursor, if the handler has changed the chain's next job to more than 1 MiB.
+    ///
+    /// A new enqueue with the id of a dead job starts without its cursor.
     #[must_use]
     pub fn retention(self, retention: Duration) -> Self {
         let statuses = Statuses { retention, ..self.statuses };

@@ -71,6 +71,9 @@ impl<Q: QueueSet> WorkerBuilder<Q> {
     ///
     /// A call takes one slot of the worker's [`concurrency`](Self::concurrency). The worker raises the queue's
     /// prefetch, so that one more batch can fill while the handler's calls run.
+    ///
+    /// That prefetch is `batch × (concurrency + 1)`, summed over the queue's batch handlers, and must not exceed 65535. With
+    /// `redelivery_limit = 1`, the jobs run one by one after the first crash.
     #[track_caller]
     pub fn batch_handler<H>(mut self, handler: H) -> Self
     where

@@ -42,6 +42,10 @@ impl fmt::Debug for Callback {
 }
 
 /// The result of a [clear](crate::QueueHandle::clear).
+///
+/// Notes leave the clear complete. One says that only the management API shows hold queues and other programs' subscriptions.
+/// Without that API, only the clear of a classic queue is incomplete. Another names a worker of 0.1, which doesn't confirm the
+/// return of its jobs, and so may start some after the clear if its link is slow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 #[must_use = "jobs may have been out of reach"]
@@ -77,6 +81,9 @@ impl Clear {
 
     /// Sets the cut-off. With the cut-off and the filter of an unfinished clear, this one takes over its pause. Default: the start
     /// of the call.
+    ///
+    /// While a clear is unfinished, one with another filter or scope is refused. After four minutes, one with the same filter may
+    /// have a later cut-off.
     pub fn until(self, cut_off: SystemTime) -> Self {
         Clear { until: Some(cut_off), ..self }
     }

@@ -53,6 +53,37 @@ pub(crate) struct Debounce {
 /// store.enqueue_unique(&Reindex { shop: 3 }, key).await?;
 /// # Ok(()) }
 /// ```
+///
+/// # Open transactions
+///
+/// An enqueue locks its key until your transaction ends. On SQLite, all other writers wait for that. On PostgreSQL, MySQL and
+/// MariaDB, this table applies:
+///
+/// | Your enqueue | Waits for an open transaction with the same key | Can deadlock |
+/// |---|---|---|
+/// | `until_started` alone, with or without a delay | no, except in a large import | no |
+/// | the same under `serializable`, or on MySQL with `innodb_rollback_on_timeout` or a `lc_messages` other than English | yes | if two transactions take keys in opposite orders |
+/// | any other options, a chosen job id, or `release_unique` | yes, unless that one used `until_started` alone | in the same case; on MySQL and MariaDB also if several wait for a new key whose transaction rolls back |
+///
+/// If your enqueues can wait, take several keys in a fixed order, or with one `enqueue_many` of a type with `unique`.
+///
+/// Run a large import at `read committed`. At `repeatable read`, InnoDB can widen the locks of an import that gets `Exists` for
+/// hundreds of keys, so that a few enqueues of any key wait for it. On PostgreSQL, such an import slows other sessions, unless it
+/// uses one `enqueue_many`.
+///
+/// On MySQL and MariaDB, set `serializable` for the session. If it is set for one transaction, as SeaORM does, queuey can't see
+/// the level, and `until_started` can wait or deadlock even with other keys.
+///
+/// # Snapshot isolation on MariaDB
+///
+/// At `repeatable read`, an enqueue in your transaction opens no snapshot. That changes these results, unless the call commits by
+/// itself:
+///
+/// | Your call | Result |
+/// |---|---|
+/// | `until_started` alone | It never waits, and always returns `Enqueued`. The first job that starts takes over the others, also without a delay. They end as cancelled, and their statuses name that job. |
+/// | `replace`, `debounce` or a chosen job id | It overlooks the jobs that were enqueued with `until_started` alone. A replaced job stays in the outbox until it is due, and is then dropped. |
+/// | `release_unique` of an `until_started` key | Enqueues of other keys can wait for your transaction. |
 #[derive(Debug, Clone)]
 #[must_use = "a key does nothing until it is given to `enqueue_unique`"]
 pub struct Unique {
