@@ -29,7 +29,7 @@ tests:
           - exp_labels: { severity: critical, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of app.mails wait 15m 0s, which is longer than its start_within; digest uses the most slots'
-              runbook: docs/operating/runbook.md#queueyqueuebehind
+              runbook: docs/operating/runbook.md#jobs-are-late
     promql_expr_test:
       - { eval_time: 4m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - { eval_time: 21m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
@@ -50,7 +50,7 @@ tests:
           - exp_labels: { severity: critical, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of app.mails wait 15m 0s, which is longer than its start_within'
-              runbook: docs/operating/runbook.md#queueyqueuebehind
+              runbook: docs/operating/runbook.md#jobs-are-late
 
   - name: a queue that is behind and has free slots names no type
     interval: 1m
@@ -70,7 +70,7 @@ tests:
           - exp_labels: { severity: critical, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of app.mails wait 15m 0s, which is longer than its start_within'
-              runbook: docs/operating/runbook.md#queueyqueuebehind
+              runbook: docs/operating/runbook.md#jobs-are-late
 
   - name: one delay level keeps its due jobs, and another forwards them slowly
     interval: 1m
@@ -94,7 +94,7 @@ tests:
           - exp_labels: { severity: critical, vhost: /, queue: app.mails.delay.01 }
             exp_annotations:
               summary: 'The broker keeps 20 due jobs in app.mails.delay.01, and forwards none'
-              runbook: docs/operating/runbook.md#queueydelaysstuck
+              runbook: docs/operating/runbook.md#delayed-jobs-dont-arrive
     promql_expr_test:
       - { eval_time: 21m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
 
@@ -134,14 +134,14 @@ tests:
           - exp_labels: { severity: warning, queue: app.reports, schedule: digest }
             exp_annotations:
               summary: 'The schedule digest of app.reports misses its runs, because the leading worker lacks it'
-              runbook: docs/operating/runbook.md#queueyschedulestopped
+              runbook: docs/operating/runbook.md#a-schedule-has-stopped
       - eval_time: 25m
         alertname: QueueyNobodySchedules
         exp_alerts:
           - exp_labels: { severity: warning, vhost: /, queue: app.reports.cron }
             exp_annotations:
               summary: 'No worker fires the schedules in app.reports.cron'
-              runbook: docs/operating/runbook.md#queueynobodyschedules
+              runbook: docs/operating/runbook.md#a-schedule-has-stopped
     promql_expr_test:
       - { eval_time: 14m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
 
@@ -169,7 +169,7 @@ tests:
           - exp_labels: { severity: critical, queue: app.mails, job_type: import }
             exp_annotations:
               summary: 'A job of the type import on app.mails keeps being redelivered, and may be killing its workers: run queuey doctor, or search their logs for "redelivered run"'
-              runbook: docs/operating/runbook.md#queueyjobkillsworkers
+              runbook: docs/operating/runbook.md#a-job-crashes-its-workers
     promql_expr_test:
       - { eval_time: 13m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
 
@@ -193,7 +193,7 @@ tests:
           - exp_labels: { severity: warning, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of app.mails wait 19m 30s before they start; digest uses the most slots'
-              runbook: docs/operating/runbook.md#queueyjobswaitlong
+              runbook: docs/operating/runbook.md#jobs-are-late
     promql_expr_test:
       - { eval_time: 9m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - { eval_time: 30m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
@@ -238,7 +238,7 @@ tests:
           - exp_labels: { severity: critical, job_type: welcome, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of the type welcome on app.mails keep failing'
-              runbook: docs/operating/runbook.md#queueyjobtypefails
+              runbook: docs/operating/runbook.md#jobs-fail
     promql_expr_test:
       - { eval_time: 5m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - { eval_time: 22m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
@@ -263,7 +263,7 @@ tests:
           - exp_labels: { severity: critical, job_type: digest, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of the type digest on app.mails keep failing'
-              runbook: docs/operating/runbook.md#queueyjobtypefails
+              runbook: docs/operating/runbook.md#jobs-fail
     promql_expr_test:
       - { eval_time: 22m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
 
@@ -315,7 +315,7 @@ tests:
           - exp_labels: { severity: critical, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of app.mails are waiting and running, but none has succeeded for 15 minutes; digest uses the most slots'
-              runbook: docs/operating/runbook.md#queueynothingends
+              runbook: docs/operating/runbook.md#jobs-are-late
     promql_expr_test:
       - { eval_time: 14m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - { eval_time: 32m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
@@ -336,7 +336,7 @@ tests:
           - exp_labels: { severity: critical, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of app.mails are waiting and running, but none has succeeded for 15 minutes'
-              runbook: docs/operating/runbook.md#queueynothingends
+              runbook: docs/operating/runbook.md#jobs-are-late
 
   - name: handlers hang while jobs wait in a shard
     interval: 1m
@@ -354,7 +354,7 @@ tests:
           - exp_labels: { severity: critical, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of app.mails are waiting and running, but none has succeeded for 15 minutes'
-              runbook: docs/operating/runbook.md#queueynothingends
+              runbook: docs/operating/runbook.md#jobs-are-late
 
   - name: handlers hang while jobs wait in the worker
     interval: 1m
@@ -372,7 +372,7 @@ tests:
           - exp_labels: { severity: critical, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of app.mails are waiting and running, but none has succeeded for 15 minutes'
-              runbook: docs/operating/runbook.md#queueynothingends
+              runbook: docs/operating/runbook.md#jobs-are-late
 
   - name: a long job without a backlog is quiet
     interval: 1m
@@ -406,7 +406,7 @@ tests:
           - exp_labels: { severity: warning, queue: app.mails }
             exp_annotations:
               summary: 'app.mails has been paused for over an hour'
-              runbook: docs/operating/runbook.md#queueypausedlong
+              runbook: docs/operating/runbook.md#a-pause-was-forgotten
     promql_expr_test:
       - { eval_time: 59m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - { eval_time: 71m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
@@ -427,7 +427,7 @@ tests:
           - exp_labels: { severity: warning, job: app, scope: app, group: export }
             exp_annotations:
               summary: 'A key of export has held jobs, and has started none for 9m 0s'
-              runbook: docs/operating/runbook.md#queueykeystalled
+              runbook: docs/operating/runbook.md#one-customers-jobs-dont-start
     promql_expr_test:
       - { eval_time: 30m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - { eval_time: 61m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
@@ -446,7 +446,7 @@ tests:
           - exp_labels: { severity: warning, job_type: welcome, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of the type welcome on app.mails expire before they start'
-              runbook: docs/operating/runbook.md#queueyjobsexpire
+              runbook: docs/operating/runbook.md#jobs-are-late
     promql_expr_test:
       - { eval_time: 32m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
 
@@ -464,7 +464,7 @@ tests:
           - exp_labels: { severity: warning, job_type: welcome, queue: app.mails }
             exp_annotations:
               summary: 'Jobs of the type welcome on app.mails expire before they start'
-              runbook: docs/operating/runbook.md#queueyjobsexpire
+              runbook: docs/operating/runbook.md#jobs-are-late
     promql_expr_test:
       - { eval_time: 14m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - { eval_time: 27m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
@@ -491,7 +491,7 @@ tests:
           - exp_labels: { severity: critical, error_type: not_connected, queue: app.mails }
             exp_annotations:
               summary: 'Enqueues to app.mails keep failing: not_connected'
-              runbook: docs/operating/runbook.md#queueyenqueuesfail
+              runbook: docs/reference/enqueueing.md#when-an-enqueue-fails
     promql_expr_test:
       - { eval_time: 9m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - { eval_time: 27m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
@@ -522,7 +522,7 @@ tests:
           - exp_labels: { severity: critical, owner: app.mails, queue: app.mails }
             exp_annotations:
               summary: 'Jobs wait on app.mails, and no worker consumes it'
-              runbook: docs/operating/runbook.md#queueynobodyconsumes
+              runbook: docs/operating/runbook.md#a-queue-has-no-worker
     promql_expr_test:
       - { eval_time: 9m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - { eval_time: 31m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }

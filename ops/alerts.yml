@@ -15,7 +15,8 @@ groups:
             Jobs of {{ $labels.queue }} wait {{ $value | humanizeDuration }}, which is longer than its start_within
             {{- with printf "topk(1, sum by (job_type) (sum_over_time(queuey_jobs_running{queue=%[1]q}[5m])) > 0) unless on () max(avg_over_time(queuey_queue_slots_full{queue=%[1]q}[5m])) < 0.5" $labels.queue | query -}}
             ; {{ . | first | label "job_type" }} uses the most slots{{ end }}
-          runbook: docs/operating/runbook.md#queueyqueuebehind
+          runbook: docs/operating/runbook.md#jobs-are-late
+      # If such waits are normal for a queue, give it a `start_within`, because the alert skips queues that have one.
       - alert: QueueyJobsWaitLong
         expr: |
           histogram_quantile(0.95, sum by (queue, le) (rate(queuey_job_queue_seconds_bucket[5m]))) > 60
@@ -27,9 +28,10 @@ groups:
             Jobs of {{ $labels.queue }} wait {{ $value | humanizeDuration }} before they start
             {{- with printf "topk(1, sum by (job_type) (sum_over_time(queuey_jobs_running{queue=%[1]q}[5m])) > 0) unless on () max(avg_over_time(queuey_queue_slots_full{queue=%[1]q}[5m])) < 0.5" $labels.queue | query -}}
             ; {{ . | first | label "job_type" }} uses the most slots{{ end }}
-          runbook: docs/operating/runbook.md#queueyjobswaitlong
+          runbook: docs/operating/runbook.md#jobs-are-late
       # Retries, requeues and dead letters are no progress, because hanging handlers cause them too.
       # The label `shard` keeps the series distinct while shards get the name of their queue.
+      # The handlers hang or fail. If your jobs normally take that long, raise `for`.
       - alert: QueueyNothingEnds
         expr: |
           sum by (queue) (
@@ -45,34 +47,37 @@ groups:
             Jobs of {{ $labels.queue }} are waiting and running, but none has succeeded for 15 minutes
             {{- with printf "topk(1, sum by (job_type) (sum_over_time(queuey_jobs_running{queue=%[1]q}[5m])) > 0) unless on () max(avg_over_time(queuey_queue_slots_full{queue=%[1]q}[5m])) < 0.5" $labels.queue | query -}}
             ; {{ . | first | label "job_type" }} uses the most slots{{ end }}
-          runbook: docs/operating/runbook.md#queueynothingends
+          runbook: docs/operating/runbook.md#jobs-are-late
       - alert: QueueyJobTypeFails
         expr: max by (queue, job_type) (queuey_job_type_failing) == 1
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: 'Jobs of the type {{ $labels.job_type }} on {{ $labels.queue }} keep failing'
-          runbook: docs/operating/runbook.md#queueyjobtypefails
+          runbook: docs/operating/runbook.md#jobs-fail
       # `increase` misses the first value of a new series, so a new series counts with its full value.
       - alert: QueueyJobsDie
         expr: sum by (queue, cause) ((queuey_jobs_settled_total{outcome="dead"} unless last_over_time(queuey_jobs_settled_total{outcome="dead"}[1d] offset 10m)) or increase(queuey_jobs_settled_total{outcome="dead"}[10m])) > 10
         labels: { severity: critical }
         annotations:
           summary: '{{ $value | humanize }} jobs of {{ $labels.queue }} were dead-lettered in 10 minutes: {{ $labels.cause }}'
-          runbook: docs/operating/runbook.md#queueyjobsdie
+          runbook: docs/operating/runbook.md#many-jobs-have-died
+      # The alert misses malformed messages and the broker's own dead letters.
       - alert: QueueyJobDied
         expr: sum by (queue, cause) ((queuey_jobs_settled_total{outcome="dead"} unless last_over_time(queuey_jobs_settled_total{outcome="dead"}[1d] offset 10m)) or increase(queuey_jobs_settled_total{outcome="dead"}[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.queue }} has new dead letters: {{ $labels.cause }}'
-          runbook: docs/operating/runbook.md#queueyjobdied
+          runbook: docs/operating/dead-letters.md#causes
       # The series of such a worker end with each crash, so the rule remembers them.
+      # Lost connections can fire this alert too, and before RabbitMQ 4.3 deploys. It ends ten minutes after the last such run.
       - alert: QueueyJobKillsWorkers
         expr: max by (queue, job_type) (max_over_time(queuey_jobs_running_redelivered[10m])) > 0
         labels: { severity: critical }
         annotations:
           summary: 'A job of the type {{ $labels.job_type }} on {{ $labels.queue }} keeps being redelivered, and may be killing its workers: run queuey doctor, or search their logs for "redelivered run"'
-          runbook: docs/operating/runbook.md#queueyjobkillsworkers
+          runbook: docs/operating/runbook.md#a-job-crashes-its-workers
+      # Workers have dropped these jobs, so enqueue them again if you need them.
       - alert: QueueyJobsExpire
         expr: |
           sum by (queue, job_type) (
@@ -82,32 +87,35 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Jobs of the type {{ $labels.job_type }} on {{ $labels.queue }} expire before they start'
-          runbook: docs/operating/runbook.md#queueyjobsexpire
+          runbook: docs/operating/runbook.md#jobs-are-late
+      # The alert misses failed inserts into the outbox.
       - alert: QueueyEnqueuesFail
         expr: sum by (queue, error_type) (increase(messaging_client_sent_messages_total{operation=~"enqueue|schedule|fire", error_type!=""}[5m])) > 0
         for: 10m
         labels: { severity: critical }
         annotations:
           summary: 'Enqueues to {{ $labels.queue }} keep failing: {{ $labels.error_type }}'
-          runbook: docs/operating/runbook.md#queueyenqueuesfail
+          runbook: docs/reference/enqueueing.md#when-an-enqueue-fails
       - alert: QueueyBrokerTakesNoMessages
         expr: max by (instance, role) (queuey_connection_blocked) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: 'The broker blocks publishes from {{ $labels.instance }}: it is short of memory or disk'
-          runbook: docs/operating/runbook.md#queueybrokertakesnomessages
+          runbook: docs/operating/runbook.md#the-broker-blocks-publishers
+      # The log of the process has the cause. It reconnects by itself, unless it needs a new password.
       - alert: QueueyNotConnected
         expr: min by (instance, role) (queuey_connection_up) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} has no connection to the broker'
-          runbook: docs/operating/runbook.md#queueynotconnected
+          runbook: docs/operating/troubleshooting.md#connecting
       # Covers these queues, with their shards and intake queues:
       # - queues that a worker or a producer has reported in its metrics within a day;
       # - queues that have one of queuey's auxiliary queues, such as `{queue}.dead` or a delay level;
       # - sources from which a worker of the last week has moved a message with a timestamp.
+      # It ignores paused and parked queues.
       - alert: QueueyNobodyConsumes
         expr: |
           label_replace(
@@ -125,15 +133,16 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Jobs wait on {{ $labels.queue }}, and no worker consumes it'
-          runbook: docs/operating/runbook.md#queueynobodyconsumes
+          runbook: docs/operating/runbook.md#a-queue-has-no-worker
       # `last_over_time` bridges a restart of all workers.
+      # Handlers that keep returning `rate_limited` can fire this alert too.
       - alert: QueueyPausedLong
         expr: max by (queue) (last_over_time(queuey_paused[5m])) == 1
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.queue }} has been paused for over an hour'
-          runbook: docs/operating/runbook.md#queueypausedlong
+          runbook: docs/operating/runbook.md#a-pause-was-forgotten
       # A slow rate stalls its queue by design.
       - alert: QueueyQueueStalled
         expr: max by (instance, queue, reason) (queuey_queue_stalled{reason!="rate"}) == 1
@@ -141,20 +150,21 @@ groups:
         labels: { severity: '{{ if eq $labels.reason "layer" "pool" "shard" }}warning{{ else }}critical{{ end }}' }
         annotations:
           summary: '{{ $labels.instance }} has jobs of {{ $labels.queue }} and starts none: {{ $labels.reason }}'
-          runbook: docs/operating/runbook.md#queueyqueuestalled
+          runbook: docs/operating/late-and-failing-jobs.md#a-queue-starts-no-jobs
+      # Some are normal after a lost connection. A refused retry or dead letter counts only when the worker requeues its job.
       - alert: QueueySettlementsFail
         expr: sum by (queue, reason) ((queuey_settle_failures_total unless last_over_time(queuey_settle_failures_total[1d] offset 10m)) or increase(queuey_settle_failures_total[10m])) > 10
         labels: { severity: warning }
         annotations:
           summary: 'Jobs of {{ $labels.queue }} could not be settled and will run again: {{ $labels.reason }}'
-          runbook: docs/operating/runbook.md#queueysettlementsfail
+          runbook: docs/operating/rabbitmq.md#other-broker-problems
       - alert: QueueyWaitsAreLate
         expr: histogram_quantile(0.95, sum by (queue, kind, le) (rate(queuey_job_hold_late_seconds_bucket[5m]))) > 10
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'Delayed jobs of {{ $labels.queue }} ({{ $labels.kind }}) are delivered {{ $value | humanizeDuration }} late'
-          runbook: docs/operating/runbook.md#queueywaitsarelate
+          runbook: docs/operating/runbook.md#delayed-jobs-dont-arrive
       # A level's due jobs are neither ready nor unacknowledged. `resets` counts how often their number has fallen.
       # If the queue's delayed jobs arrive late, its levels are only slow, which `QueueyWaitsAreLate` reports.
       - alert: QueueyDelaysStuck
@@ -175,7 +185,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'The broker keeps {{ $value | humanize }} due jobs in {{ $labels.queue }}, and forwards none'
-          runbook: docs/operating/runbook.md#queueydelaysstuck
+          runbook: docs/operating/runbook.md#delayed-jobs-dont-arrive
       # `last_over_time` bridges a change of the leader.
       - alert: QueueyScheduleStopped
         expr: max by (queue, schedule) (last_over_time(queuey_schedule_stopped[2m])) == 1
@@ -183,7 +193,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The schedule {{ $labels.schedule }} of {{ $labels.queue }} misses its runs, because the leading worker lacks it'
-          runbook: docs/operating/runbook.md#queueyschedulestopped
+          runbook: docs/operating/runbook.md#a-schedule-has-stopped
       # The records of a queue's schedules are ready while no worker leads them. A tool that lists them consumes for a moment.
       - alert: QueueyNobodySchedules
         expr: |
@@ -193,7 +203,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'No worker fires the schedules in {{ $labels.queue }}'
-          runbook: docs/operating/runbook.md#queueynobodyschedules
+          runbook: docs/operating/runbook.md#a-schedule-has-stopped
       # Every relay reports the same rows, so the outbox rules use `max`.
       - alert: QueueyOutboxLate
         expr: max by (job, scope, queue) (queuey_outbox_rows{state="late"}) > 0
@@ -201,29 +211,31 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $value | humanize }} outbox rows for {{ $labels.queue }} are due, and have not reached the broker'
-          runbook: docs/operating/runbook.md#queueyoutboxlate
+          runbook: docs/operating/runbook.md#outbox-rows-are-late
       - alert: QueueyOutboxSetAside
         expr: max by (job, scope, queue) (queuey_outbox_rows{state="set_aside"}) > 0
         labels: { severity: critical }
         annotations:
           summary: '{{ $value | humanize }} outbox rows for {{ $labels.queue }} are set aside, and wait for an operator'
-          runbook: docs/operating/runbook.md#queueyoutboxsetaside
+          runbook: docs/operating/runbook.md#outbox-rows-are-late
       # `resets` counts how often a series has fallen.
+      # If your jobs normally take that long, raise `for`.
       - alert: QueueyHeldJobsWait
         expr: max by (job, scope, queue) (queuey_outbox_rows{state="held"}) > 0 unless max by (job, scope, queue) (resets(queuey_outbox_rows{state="held"}[5m])) > 0
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: '{{ $value | humanize }} jobs of {{ $labels.queue }} wait for the limits of their keys, and their number does not fall'
-          runbook: docs/operating/runbook.md#queueyheldjobswait
+          runbook: docs/operating/runbook.md#one-customers-jobs-dont-start
       # The timeout of a hanging job restarts the gauge, by default every ten minutes.
+      # If your jobs normally take that long, raise the threshold. The alert ends ten minutes after the repair.
       - alert: QueueyKeyStalled
         expr: max by (job, scope, group) (max_over_time(queuey_outbox_key_wait_seconds[10m])) > 480
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: 'A key of {{ $labels.group }} has held jobs, and has started none for {{ $value | humanizeDuration }}'
-          runbook: docs/operating/runbook.md#queueykeystalled
+          runbook: docs/operating/runbook.md#one-customers-jobs-dont-start
       # The gauges keep their last values while a relay can't read its database.
       - alert: QueueyRelayFails
         expr: sum by (instance) (increase(queuey_outbox_errors_total{error="database"}[5m])) > 0
@@ -231,11 +243,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'The relay of {{ $labels.instance }} cannot use its database'
-          runbook: docs/operating/runbook.md#queueyrelayfails
+          runbook: docs/operating/runbook.md#outbox-rows-are-late
+      # The alert ends after a day, even without a relay, and can't see one that has never run.
       - alert: QueueyRelayMissing
         expr: count by (job, scope) (last_over_time(queuey_outbox_lag_seconds[1d])) unless count by (job, scope) (queuey_outbox_lag_seconds)
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: 'No relay of {{ $labels.job }} reports any more, so its outbox may be filling up'
-          runbook: docs/operating/runbook.md#queueyrelaymissing
+          runbook: docs/operating/runbook.md#outbox-rows-are-late

@@ -12,7 +12,7 @@ use crate::{
 
 mod recipe {
     use sqlx08 as sqlx;
-    include!(concat!(env!("OUT_DIR"), "/database-adapter.rs"));
+    include!("../../examples/adapters/sqlx_0_8.rs");
 }
 
 /// Passes each library and database to the macro that declares their cases.

@@ -1,4 +1,4 @@
-//! Runs the recipe for diesel-async 0.8.
+//! Runs the adapter for diesel-async 0.8.
 
 use diesel_async::pooled_connection::{
     AsyncDieselConnectionManager,
@@ -10,7 +10,8 @@ use crate::{
     registry::{CLOSE_OUTBOX, Jobs, SyncIndex, job, start, state_of},
 };
 
-include!(concat!(env!("OUT_DIR"), "/diesel-async-adapter.rs"));
+include!("../../examples/adapters/diesel_async_0_8.rs");
+include!(concat!(env!("OUT_DIR"), "/diesel-async-call.rs"));
 
 #[tokio::test]
 async fn a_call_outside_a_transaction_commits_all_its_statements_or_none() {

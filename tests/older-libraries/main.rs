@@ -1,4 +1,4 @@
-//! The manual's adapters for older libraries, with the cases of `tests/libraries`.
+//! The adapters for older libraries in `examples/adapters`, with the cases of `tests/libraries`.
 
 // The shared files import their server from that package, which would add the whole product to this build.
 extern crate self as queuey_broker_tests;

@@ -1,8 +1,9 @@
-//! Runs the recipe for SeaORM 1.1.
+//! Runs the adapter for SeaORM 1.1.
 
 use crate::registry::{CLOSE_OUTBOX, Jobs, SyncIndex, job, start, state_of};
 
-include!(concat!(env!("OUT_DIR"), "/sea-orm-adapter.rs"));
+include!("../../examples/adapters/sea_orm_1_1.rs");
+include!(concat!(env!("OUT_DIR"), "/sea-orm-call.rs"));
 
 #[tokio::test]
 async fn a_generic_function_joins_a_transaction_or_commits_by_itself() {

@@ -7,7 +7,7 @@ use queuey_core::metrics::{ALL, Kind};
 use queuey_syntax::auxiliary::Auxiliary::{self, *};
 use regex::Regex;
 
-use crate::auxiliary_queues::sample;
+use crate::{auxiliary_queues::sample, links::Page};
 
 /// Queues whose messages wait for a worker.
 const CONSUMED_QUEUES: [&str; 5] =
@@ -60,20 +60,13 @@ fn the_dashboard_shows_every_metric_and_the_guide_explains_it() {
 
 #[test]
 fn every_alert_leads_to_a_section_that_says_what_to_do() {
-    let (alerts, guide) = (read("ops/alerts.yml"), read("docs/operating/runbook.md"));
-    let sections: BTreeSet<String> = guide
-        .lines()
-        .filter_map(|line| line.strip_prefix("### "))
-        .map(|title| title.to_lowercase().replace(' ', "-"))
-        .collect();
-    let led: Vec<&str> = alerts
-        .lines()
-        .filter_map(|line| line.split_once("runbook.md#"))
-        .map(|(_, section)| section)
-        .collect();
-    assert_eq!(led.len(), alerts.matches("- alert:").count());
-    let missing: Vec<_> = led.iter().filter(|section| !sections.contains(**section)).collect();
-    assert!(missing.is_empty(), "{missing:?} of {sections:?}");
+    let alerts = read("ops/alerts.yml");
+    let links = Vec::from_iter(alerts.lines().filter_map(|line| line.trim().strip_prefix("runbook: ")));
+    assert_eq!(links.len(), alerts.matches("- alert:").count());
+    for link in links {
+        let (page, anchor) = link.split_once('#').unwrap();
+        assert!(Page::read(&read(page)).anchors.contains(anchor), "{link}");
+    }
 }
 
 /// Asserts that the matcher `queue!~` of `query` excludes the auxiliary queues and keeps the consumed queues.

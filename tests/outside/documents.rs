@@ -69,9 +69,6 @@ mod sizing {}
 #[doc = include_str!("../../docs/operating/troubleshooting.md")]
 mod troubleshooting {}
 
-#[doc = include_str!("../../docs/operating/upgrading.md")]
-mod upgrading {}
-
 #[doc = include_str!("../../docs/recipes/admin-page.md")]
 mod admin_page {}
 
@@ -80,9 +77,6 @@ mod approval {}
 
 #[doc = include_str!("../../docs/recipes/fair-imports.md")]
 mod fair_imports {}
-
-#[doc = include_str!("../../docs/recipes/fan-out.md")]
-mod fan_out {}
 
 #[doc = include_str!("../../docs/recipes/from-celery.md")]
 mod from_celery {}
@@ -101,9 +95,6 @@ mod metered_service {}
 
 #[doc = include_str!("../../docs/recipes/move-a-delayed-job.md")]
 mod move_a_delayed_job {}
-
-#[doc = include_str!("../../docs/recipes/one-job-per-account.md")]
-mod one_job_per_account {}
 
 #[doc = include_str!("../../docs/recipes/record-a-failure.md")]
 mod record_a_failure {}
@@ -216,50 +207,14 @@ mod worker {}
 #[doc = include_str!("../../docs/reference/database-libraries.md")]
 mod database_libraries {}
 
-#[doc = include_str!("../../docs/recipes/database-adapter.md")]
-mod database_adapter {}
-
-#[doc = include_str!("../../docs/recipes/diesel-async-adapter.md")]
-mod diesel_async_adapter {}
-
-#[doc = include_str!("../../docs/recipes/sea-orm-adapter.md")]
-mod sea_orm_adapter {}
-
 #[doc = include_str!("../../docs/recipes/autoscaling.md")]
 mod autoscaling {}
-
-#[doc = include_str!("../../docs/recipes/sentry.md")]
-mod sentry {}
 
 #[doc = include_str!("../../docs/operating/older-and-hosted-brokers.md")]
 mod older_and_hosted_brokers {}
 
 #[doc = include_str!("../../docs/operating/classic-queues.md")]
 mod classic_queues {}
-
-#[doc = include_str!("../../docs/upgrading/from-19ec911.md")]
-mod from_19ec911 {}
-
-#[doc = include_str!("../../docs/upgrading/from-5a02d27.md")]
-mod from_5a02d27 {}
-
-#[doc = include_str!("../../docs/upgrading/from-6cfd29f.md")]
-mod from_6cfd29f {}
-
-#[doc = include_str!("../../docs/upgrading/from-6f2723e.md")]
-mod from_6f2723e {}
-
-#[doc = include_str!("../../docs/upgrading/from-c9ca557.md")]
-mod from_c9ca557 {}
-
-#[doc = include_str!("../../docs/upgrading/from-ee69f2d.md")]
-mod from_ee69f2d {}
-
-#[doc = include_str!("../../docs/upgrading/v0.1.0.md")]
-mod v0_1_0 {}
-
-#[doc = include_str!("../../docs/upgrading/v0.1.1.md")]
-mod v0_1_1 {}
 
 #[doc = include_str!("../../docs/upgrading/v0.2.0.md")]
 mod v0_2_0 {}

@@ -10,13 +10,13 @@ use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
 /// Links of a page, and anchors of its headings.
 #[derive(Default)]
-struct Page {
+pub(crate) struct Page {
     links: Vec<String>,
-    anchors: BTreeSet<String>,
+    pub(crate) anchors: BTreeSet<String>,
 }
 
 impl Page {
-    fn read(text: &str) -> Self {
+    pub(crate) fn read(text: &str) -> Self {
         let (mut page, mut heading) = (Page::default(), None::<String>);
         let mut repeated: HashMap<String, usize> = HashMap::new();
         for event in Parser::new_ext(text, Options::ENABLE_TABLES) {
@@ -59,7 +59,7 @@ fn documents() -> Vec<PathBuf> {
     let parts = fs::read_dir(root().join("docs")).unwrap().map(|part| part.unwrap().path());
     let top_level = fs::read_dir(root()).unwrap().map(|entry| entry.unwrap().path());
     let crates = top_level.filter(|folder| folder.join("ARCHITECTURE.md").exists());
-    let others = ["", "docs", "bench", "examples/service", "tests", "tests/simulation"]
+    let others = ["", "docs", "bench", "examples/adapters", "examples/service", "tests", "tests/simulation"]
         .map(|folder| root().join(folder));
     let folders = parts.filter(|part| part.is_dir()).chain(crates).chain(others);
     let files = folders.flat_map(|folder| fs::read_dir(folder).unwrap()).map(|file| file.unwrap().path());
@@ -92,11 +92,15 @@ fn no_link_of_the_documents_is_broken() {
 }
 
 #[test]
+fn no_page_of_the_manual_leads_into_the_architecture() {
+    for page in documents().into_iter().filter(|page| page.starts_with(root().join("docs"))) {
+        assert_eq!(read(&page).links.iter().find(|link| link.contains("ARCHITECTURE")), None, "{page:?}");
+    }
+}
+
+#[test]
 fn the_index_leads_to_every_page() {
-    let mut led = read(&root().join("docs/README.md")).links;
-    // The builds of 0.1.0 have an index of their own.
-    let builds = read(&root().join("docs/upgrading/v0.1.0.md")).links;
-    led.extend(builds.iter().map(|link| format!("upgrading/{link}")));
+    let led = read(&root().join("docs/README.md")).links;
     let pages = documents().into_iter().map(|page| page.strip_prefix(root()).unwrap().display().to_string());
     let pages = pages
         .filter_map(|page| page.strip_prefix("docs/").map(str::to_owned))

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use syn::{Item, LitStr, UseTree, Variant, Visibility, parse::ParseStream};
+use syn::{Item, UseTree, Visibility};
 
 use crate::tidy::sources::{all_files, crates, root, rust_files};
 
@@ -80,53 +80,4 @@ fn every_test_that_a_document_names_exists() {
     let missing: Vec<_> =
         words.filter(|word| word.matches('_').count() > 3 && !code.contains(word)).collect();
     assert!(missing.is_empty(), "{missing:#?}");
-}
-
-#[test]
-fn the_troubleshooting_page_quotes_every_error() {
-    let page = read("docs/operating/troubleshooting.md");
-    let items = syn::parse_file(&read("queuey-core/src/error/mod.rs")).unwrap().items;
-    for name in ["Error", "BuildError"] {
-        let variants = items.iter().find_map(|item| match item {
-            Item::Enum(errors) if errors.ident == name => Some(&errors.variants),
-            _ => None,
-        });
-        for variant in variants.unwrap() {
-            let (name, message) = (format!("`{}`", variant.ident), message(variant));
-            let mut rows = page.lines().filter(|row| row.starts_with('|') && row.contains(&name));
-            let is_quoted = rows.any(|row| message.as_ref().is_none_or(|message| quotes(row, message)));
-            assert!(is_quoted, "no row quotes {name}: {message:?}");
-        }
-    }
-}
-
-/// Returns the message of an error with `…` for each placeholder, or `None` if the error is transparent.
-fn message(variant: &Variant) -> Option<String> {
-    let attribute = variant.attrs.iter().find(|attribute| attribute.path().is_ident("error")).unwrap();
-    let format = attribute.parse_args_with(|input: ParseStream<'_>| {
-        let format: Option<LitStr> = input.parse()?;
-        // The arguments of the format are not needed.
-        while input
-            .step(|cursor| Ok(cursor.token_tree().map_or((false, *cursor), |(_, rest)| (true, rest))))?
-        {
-        }
-        Ok(format)
-    });
-    // The page quotes the texts of a message that a function builds.
-    Some(
-        format
-            .unwrap()
-            .filter(|format| format.value() != "{}")?
-            .value()
-            .split(['{', '}'])
-            .step_by(2)
-            .collect::<Vec<_>>()
-            .join("…"),
-    )
-}
-
-/// Returns `true` if `row` has the beginning of `message` in double quotes: at least three words.
-fn quotes(row: &str, message: &str) -> bool {
-    let mut quotes = row.split('"').skip(1).step_by(2);
-    quotes.any(|quote| quote.split(' ').count() >= 3 && message.starts_with(quote))
 }

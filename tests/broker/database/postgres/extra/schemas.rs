@@ -184,7 +184,7 @@ fn names_the_split(text: &str) -> bool {
 }
 
 fn repair_script() -> String {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/upgrading/from-6f2723e.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operating/runbook.md");
     let page = fs::read_to_string(page).unwrap();
     let (_, section) = page.split_once("## Repair split tables").unwrap();
     let (_, script) = section.split_once("```sql").unwrap();

@@ -1,20 +1,11 @@
-# An adapter for your database library
+// An adapter for sqlx 0.8 on PostgreSQL: `store.on(&mut Adapter(&mut tx)).enqueue(&job)`.
 
-Your service uses a library or a version for which queuey has [no adapter](../reference/database-libraries.md), and wants to enqueue in its own
-transactions.
-
-There are tested adapters to copy for [diesel-async 0.8](diesel-async-adapter.md) and for [SeaORM 1.1](sea-orm-adapter.md).
-
-Otherwise, implement `Connection`, which needs only texts and integers. This adapter is for sqlx 0.8 on PostgreSQL. Enable the features `postgres`
-and `tls` of `queuey-sqlx`, and start the store with `Store::connect`.
-
-```rust,ignore
-use std::borrow::Cow;
 use queuey::BoxFuture;
 use queuey_sqlx::connection::{Connection, Rows, Statement, Value};
 use queuey_sqlx::{Error, Result};
 use sqlx::postgres::{PgArguments, PgRow};
 use sqlx::{Executor, Postgres, Row, Transaction, query::Query};
+use std::borrow::Cow;
 
 pub(crate) struct Adapter<'a, 't>(pub(crate) &'a mut Transaction<'t, Postgres>);
 
@@ -67,14 +58,3 @@ fn wrap(error: sqlx::Error) -> Error {
     let state = error.as_database_error().and_then(|refusal| refusal.code()).map(Cow::into_owned);
     Error::of_library(error, state)
 }
-```
-
-Then call `store.on(&mut Adapter(&mut tx)).enqueue(&job).await?`, or any of [the other calls](../reference/database-libraries.md#the-calls).
-
-## Watch for
-
-- If `has_transaction` returns `false`, an enqueue fails with `Error::NoTransaction`. Implement `begin_own` and `end_own` to let it commit by
-  itself, as [the adapter for diesel-async](diesel-async-adapter.md#the-adapter) does.
-- On PostgreSQL, send each parameter with the type `bigint` or `text`. With tokio-postgres, that takes `prepare_typed`.
-- On MySQL, the connection must count found rows instead of changed rows, and allow several statements in one script.
-- Pass the SQLSTATE on, because queuey recognizes some refusals by it. `error.into_library::<sqlx::Error>()` returns your library's error.

@@ -1,41 +1,10 @@
-# An adapter for SeaORM 1.1
+// An adapter for SeaORM 1.1 on all three databases: `store.on(&mut Adapter(&transaction)).enqueue(&job)`.
 
-Your service uses SeaORM 1.1 on PostgreSQL, MySQL or SQLite, and wants to enqueue in its own transactions.
-
-Leave out the feature `sea-orm` of `queuey-sqlx`, because it [is for SeaORM 2](../reference/database-libraries.md#versions). For another database,
-replace `postgres` with `mysql` or `sqlite` in both lines.
-
-```toml
-[dependencies]
-queuey = { path = "../queuey/queuey" }
-queuey-sqlx = { path = "../queuey/queuey-sqlx", features = ["postgres", "tls"] }
-sea-orm = { version = "1.1", features = ["sqlx-postgres", "runtime-tokio-rustls"] }
-```
-
-Copy [the adapter](#the-adapter) into a module, and [start the store](../reference/database-libraries.md#start-the-store), which defines `Jobs`
-and `SyncIndex`. Then wrap the transaction for [each call](../reference/database-libraries.md#the-calls):
-
-```rust,ignore
-use sea_orm::TransactionTrait;
-
-async fn yank(store: &Jobs, database: &impl TransactionTrait, package: String) -> Result<(), DbErr> {
-    let transaction = database.begin().await?;
-    // Change the package here.
-    store.on(&mut Adapter(&transaction)).enqueue(&SyncIndex { package }).await.map_err(to_sea_orm)?;
-    transaction.commit().await
-}
-```
-
-This function takes a connection or a transaction. Inside a transaction, `begin` creates a savepoint, so the job commits with the caller's writes.
-
-## The adapter
-
-```rust,ignore
-use std::borrow::Cow;
 use queuey::{BoxFuture, backend::format_error_chain};
 use queuey_sqlx::Error;
 use queuey_sqlx::connection::{Connection, Rows, Statement, Value};
 use sea_orm::{ConnectionTrait, DatabaseTransaction, DbErr, QueryResult, RuntimeErr};
+use std::borrow::Cow;
 
 pub(crate) struct Adapter<'a>(pub(crate) &'a DatabaseTransaction);
 
@@ -99,12 +68,3 @@ fn wrap(error: DbErr) -> Error {
     };
     Error::of_library(error, state)
 }
-```
-
-## Watch for
-
-- SeaORM 1.1 uses sqlx 0.8, so the store can't share its pool. `Store::connect` opens a second pool.
-- Both versions of sqlx build side by side, also with SQLite or the feature `sqlx-all`. The store then uses the older SQLite of `libsqlite3-sys` 0.30.1.
-- Keep the type `DatabaseTransaction` in the adapter. A `ConnectionTrait` may be a pool, on which the statements of one enqueue would
-  commit separately.
-- `after_save` has [the same limit as in SeaORM 2](../reference/database-libraries.md#hooks). In that code, replace `execute_raw` with `execute`.

@@ -1,47 +1,17 @@
-# An adapter for diesel-async 0.8
+// An adapter for diesel-async 0.8 on PostgreSQL: `store.on(&mut Adapter(connection)).enqueue(&job)`.
 
-Your service uses diesel-async 0.8 and diesel 2.3 on PostgreSQL, and wants to enqueue in its own transactions.
-
-Leave out the feature `diesel-async` of `queuey-sqlx`, because it [needs a newer diesel](../reference/database-libraries.md#versions).
-
-```toml
-[dependencies]
-diesel = "2.3"
-diesel-async = { version = "0.8", features = ["postgres"] }
-queuey = { path = "../queuey/queuey" }
-queuey-sqlx = { path = "../queuey/queuey-sqlx", features = ["postgres", "tls"] }
-```
-
-Copy [the adapter](#the-adapter) into a module, and [start the store](../reference/database-libraries.md#start-the-store), which defines `Jobs`
-and `SyncIndex`. Then wrap a plain or pooled connection for [each call](../reference/database-libraries.md#the-calls):
-
-```rust,ignore
-use diesel_async::AsyncConnection;
-
-async fn publish(store: &Jobs, connection: &mut AsyncPgConnection, package: String) -> QueryResult<()> {
-    connection.transaction(|connection| Box::pin(async move {
-        // Write the package here.
-        store.on(&mut Adapter(connection)).enqueue(&SyncIndex { package }).await.map_err(to_diesel)?;
-        Ok(())
-    })).await
-}
-```
-
-Outside a transaction, an enqueue commits by itself. It also joins [a transaction that raw SQL began](../reference/database-libraries.md#diesel-async).
-
-## The adapter
-
-```rust,ignore
-use std::borrow::Cow;
 use diesel::deserialize::{self, QueryableByName};
 use diesel::query_builder::{BoxedSqlQuery, SqlQuery};
 use diesel::result::{DatabaseErrorKind, Error as DieselError};
 use diesel::sql_types::{BigInt, Binary, Nullable, Text};
 use diesel::{QueryResult, pg::Pg, row::NamedRow, sql_query};
-use diesel_async::{AnsiTransactionManager, AsyncPgConnection, RunQueryDsl, SimpleAsyncConnection, TransactionManager};
+use diesel_async::{
+    AnsiTransactionManager, AsyncPgConnection, RunQueryDsl, SimpleAsyncConnection, TransactionManager,
+};
 use queuey::BoxFuture;
 use queuey_sqlx::connection::{Connection, Rows, Statement, Value};
 use queuey_sqlx::{Error, Result};
+use std::borrow::Cow;
 
 pub(crate) struct Adapter<'a>(pub(crate) &'a mut AsyncPgConnection);
 
@@ -144,10 +114,3 @@ fn sqlstate(error: &DieselError) -> Option<&'static str> {
         _ => Some("HY000"),
     }
 }
-```
-
-## Watch for
-
-- diesel-async 0.8 drops the SQLSTATE, and distinguishes only six refusals. The adapter reports any other as `HY000`, the code for a general
-  error. So a missing table or column causes the server's own message, without queuey's advice to migrate.
-- Diesel doesn't cache an `sql_query`, so each statement takes one more round trip to prepare it.
