@@ -31,7 +31,7 @@ groups:
           runbook: docs/operating/runbook.md#jobs-are-late
       # Retries, requeues and dead letters are no progress, because hanging handlers cause them too.
       # The label `shard` keeps the series distinct while shards get the name of their queue.
-      # The handlers hang or fail. If your jobs normally take that long, raise `for`.
+      # The alert means that handlers hang or fail, so check the services that they call. If your jobs normally take that long, raise `for`.
       - alert: QueueyNothingEnds
         expr: |
           sum by (queue) (
@@ -70,7 +70,7 @@ groups:
           summary: '{{ $labels.queue }} has new dead letters: {{ $labels.cause }}'
           runbook: docs/operating/dead-letters.md#causes
       # The series of such a worker end with each crash, so the rule remembers them.
-      # Lost connections can fire this alert too, and before RabbitMQ 4.3 deploys. It ends ten minutes after the last such run.
+      # Lost connections can fire this alert too. Before RabbitMQ 4.3, so can deploys. The alert ends ten minutes after the last such run.
       - alert: QueueyJobKillsWorkers
         expr: max by (queue, job_type) (max_over_time(queuey_jobs_running_redelivered[10m])) > 0
         labels: { severity: critical }
@@ -103,7 +103,7 @@ groups:
         annotations:
           summary: 'The broker blocks publishes from {{ $labels.instance }}: it is short of memory or disk'
           runbook: docs/operating/runbook.md#the-broker-blocks-publishers
-      # The log of the process has the cause. It reconnects by itself, unless it needs a new password.
+      # The log of the process has the cause. The process reconnects by itself, unless it needs a new password.
       - alert: QueueyNotConnected
         expr: min by (instance, role) (queuey_connection_up) == 0
         for: 1m
@@ -151,7 +151,8 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has jobs of {{ $labels.queue }} and starts none: {{ $labels.reason }}'
           runbook: docs/operating/late-and-failing-jobs.md#a-queue-starts-no-jobs
-      # Some are normal after a lost connection. A refused retry or dead letter counts only when the worker requeues its job.
+      # Failed settlements are normal after a lost connection. Otherwise check the log, the permissions and the broker's queue limits.
+      # A refused retry or dead letter counts only when the worker requeues its job.
       - alert: QueueySettlementsFail
         expr: sum by (queue, reason) ((queuey_settle_failures_total unless last_over_time(queuey_settle_failures_total[1d] offset 10m)) or increase(queuey_settle_failures_total[10m])) > 10
         labels: { severity: warning }
@@ -243,7 +244,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'The relay of {{ $labels.instance }} cannot use its database'
-          runbook: docs/operating/runbook.md#outbox-rows-are-late
+          runbook: docs/operating/runbook.md#the-database-is-down
       # The alert ends after a day, even without a relay, and can't see one that has never run.
       - alert: QueueyRelayMissing
         expr: count by (job, scope) (last_over_time(queuey_outbox_lag_seconds[1d])) unless count by (job, scope) (queuey_outbox_lag_seconds)

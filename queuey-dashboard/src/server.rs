@@ -81,7 +81,7 @@ impl<T: QueueOwner> DashboardAccess for T {}
 /// report their oldest job, so the page estimates an upper bound from the job that started last. A payload of more than
 /// 32,768 characters is shortened, and can't be edited.
 ///
-/// The page Workers keeps the row of a worker that has vanished without stopping, if this dashboard has seen it before. If any
+/// For an hour, the page Workers keeps the row of a worker that has vanished without stopping, if this dashboard has seen it before. If any
 /// field is hidden, so are the names of waits and all unreadable signals.
 #[must_use]
 pub struct Dashboard {

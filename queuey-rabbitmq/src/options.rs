@@ -33,6 +33,9 @@ pub enum TopologyMode {
 }
 
 /// Destination of dead letters.
+///
+/// A published dead letter has the headers `x-death-cause`, `x-death-reason`, `x-original-queue`, `x-attempts` and `x-dead-at`,
+/// which has Unix seconds. One that the broker moves has `x-death` instead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum DeadLetterMode {

@@ -49,8 +49,8 @@ enum OutboxCommand {
     PutBack {
         #[command(flatten)]
         selection: select::Selection,
-        /// Address the jobs to this queue. Jobs with an order key lose their order. This also changes the rows
-        /// that are not set aside
+        /// Address the jobs to this queue. Jobs with an order key lose their order. This also changes the rows that are not set aside.
+        /// With the queue's own name, this frees a former shard at once
         #[arg(long, value_name = "QUEUE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
         to: Option<String>,
     },

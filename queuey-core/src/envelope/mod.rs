@@ -49,7 +49,7 @@ const MAX_CORRELATION_ID_BYTES: usize = 255;
 ///
 /// # JSON
 ///
-/// The public fields have the same names in the JSON, and those after `enqueued_at_ms` are optional, except `payload`. The JSON
+/// The public fields have the same names in the JSON, except `trace`. Those after `enqueued_at_ms` are optional, except `payload`. The JSON
 /// also has these fields:
 ///
 /// | Field | Meaning |
@@ -61,7 +61,7 @@ const MAX_CORRELATION_ID_BYTES: usize = 255;
 /// | `exact_fields` | `true` if a worker must not drop a field of the payload |
 /// | `chain`, `question`, `tracked` | the later jobs, the asker, or `true`; `job_type` then has a prefix such as `chain:`, and `tracked:` follows the other two |
 ///
-/// queuey writes further fields for its own use, with the prefixes `limited:` and `signals:`.
+/// queuey writes further fields for its own use, and `job_type` can then have the prefix `limited:` or `signals:`.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Envelope {

@@ -362,6 +362,8 @@ impl QueueConfig {
     ///
     /// A pause or a resume of either name applies to both, and workers follow the marker queues of both names. After the removal
     /// of this key, the new name keeps the pause, and only its marker counts.
+    ///
+    /// To empty the old queue sooner, pause the new one, run `queuey queue move OLD NEW --holds`, and resume.
     #[must_use]
     pub fn drains(self, queue: impl Into<String>) -> Self {
         Self { drains: Some(queue.into()), ..self }

@@ -11,6 +11,10 @@ use tokio::time::Instant;
 
 /// A number of jobs in a period of up to a day: `50/s`, `100/m`, `100/15m`, `10/h` or `10000/d`.
 ///
+/// The leader of a shared rate tracks about a million starts within their periods, and beyond that the queue waits. A job above
+/// its key's rate is delayed by whole seconds, so a third of a rate with a period of a few seconds can stay unused. A redelivered
+/// job runs without a permit if the broker refuses the copy that counts its redelivery.
+///
 /// ```
 /// let rate: queuey::queue_settings::Rate = "100/m".parse()?;
 /// assert_eq!(rate.to_string(), "100/m");

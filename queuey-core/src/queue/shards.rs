@@ -40,6 +40,8 @@ impl QueueConfig {
     /// All workers consume the shards of one number at a time, and prefer the earliest number that has jobs.
     /// Once one worker has received all jobs of the former shards, it runs the new jobs too. The broker logs
     /// each check for a missing record as `not_found`.
+    ///
+    /// Set the number if that record is missing or unreadable, and to return to an earlier number.
     #[must_use]
     pub fn drains_shards(self, shards: u16) -> Self {
         Self { drains_shards: Some(shards), ..self }

@@ -278,7 +278,7 @@ fn check_dead_letter_replication(queues: &[QueueSeen], dead_suffix: &str) -> Opt
     };
     let names = quoted(queues.iter().filter(is_weaker).map(|queue| &*queue.name))?;
     let facts = format!("{names} belong to quorum queues but are classic queues, which are not replicated");
-    let advice = "`runbook.md` says how to replace them";
+    let advice = "docs/operating/classic-queues.md says how to replace them";
     Some(finding(Severity::Problem, "dead letters", Problem::from(facts).hence(advice)))
 }
 

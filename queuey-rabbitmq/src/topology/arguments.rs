@@ -88,8 +88,7 @@ const KEEPS_OLD_ROUTE: &str = "an older version declared this queue with a route
 const DROPS_EXPIRED_JOBS: &str = "this queue exists without a route for dead letters, so the broker deletes the jobs that exceed its `message_ttl`, unless a policy routes them: to keep them, give the queue a new name and set `drains` to this one; to accept that, set `dead_letter_expired = false`";
 
 /// Warning for a quorum queue whose dead-letter queue is classic.
-const DEAD_LETTERS_ON_ONE_NODE: &str =
-    "its dead letters are in a classic queue, which is on one node and is not replicated: see `runbook.md`";
+const DEAD_LETTERS_ON_ONE_NODE: &str = "its dead letters are in a classic queue, which is on one node and is not replicated: see docs/operating/classic-queues.md";
 
 impl QueueSpec {
     fn new(name: &str, durable: bool, kind: QueueKind) -> Result<Self> {

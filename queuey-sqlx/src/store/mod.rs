@@ -129,6 +129,8 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// default, although queuey keeps polling on it. It keeps its `min_connections`, and two connections while a relay
     /// runs.
     ///
+    /// No option turns off the migration. To prevent it, migrate beforehand, or connect as a user who may not change the tables.
+    ///
     /// # Errors
     ///
     /// The errors of [`migrate`] and of [`Producer::new`], and [`Error::TablesOfBroker`].

@@ -309,6 +309,8 @@ impl<DB: Database> Tracker<DB> {
     ///
     /// Returns the number of added members, which is zero for a repeat and in a cancelled group.
     ///
+    /// The follow-ups `then` and `finally` wait for the new members too.
+    ///
     /// # Errors
     ///
     /// The errors of [`Store::enqueue_group`](crate::Store::enqueue_group), and [`Error::NoOpenGroup`]. [`Error::Queue`] if `members` has a follow-up.

@@ -72,6 +72,9 @@ const MAX_SLEEPERS: usize = 2;
 /// A worker without the layer defers a tracked job or a group member by 5 s. Relays and busy trackers delete
 /// old statuses.
 ///
+/// A status belongs to a job's id, type, queue set and scope together, so two applications that subscribe to one event each read
+/// their own.
+///
 /// # Examples
 ///
 /// ```

@@ -43,8 +43,8 @@ impl fmt::Debug for Callback {
 
 /// The result of a [clear](crate::QueueHandle::clear).
 ///
-/// Notes leave the clear complete. One says that only the management API shows hold queues and other programs' subscriptions.
-/// Without that API, only the clear of a classic queue is incomplete. Another names a worker of 0.1, which doesn't confirm the
+/// Notes leave the clear complete. One says that hold queues are left out without the management API.
+/// On a classic queue, that gap makes the clear incomplete. Another names a worker of 0.1, which doesn't confirm the
 /// return of its jobs, and so may start some after the clear if its link is slow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]

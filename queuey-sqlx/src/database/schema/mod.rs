@@ -10,6 +10,9 @@
 /// and `queuey_cursors`, and version 4 adds `queuey_tags` and `queuey_limits`. Version 5 adds `queuey_leaders`, with which
 /// relays share their work, and version 6 adds `queuey_signals`.
 ///
+/// The scripts of versions 2, 4 and 6 lock existing tables, so enqueues can wait until they commit. On MySQL, enqueues also wait
+/// while a script waits for open transactions.
+///
 /// # Examples
 ///
 /// ```

@@ -1,4 +1,4 @@
-//! The periodic work of a running relay: all its duties, the relays that have them, and their intervals.
+//! The regular duties of a running relay, the relays that have them, and their intervals.
 //!
 //! Each duty follows one rule: wait for a role that has the duty, perform it, and pause. A change of the role ends the pause.
 //! The duties run side by side, so a slow or faulty one delays no other, and none waits behind a batch.
