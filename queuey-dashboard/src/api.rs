@@ -249,7 +249,11 @@ async fn resume_key(app: App, author: Author, form: String) -> Result<Response> 
     app.forget_overview().await;
     let overview = app.overview().await?;
     let key = overview.paused_keys.iter().find(|key| key.queue == queue && key.name == name);
-    let key = key.ok_or_else(|| Failure::not_found("this key is no longer paused"))?;
+    let key = key.ok_or_else(|| {
+        Failure::not_found(
+            "this key is no longer paused, or no listed key of a rate or a breaker has this `name`",
+        )
+    })?;
     shown.ensure(&key.shown_state(), || format!("the key was paused again: {}", key.reason))?;
     let is_resumed =
         in_time(join_for_queue(&app, &queue, &author).await?.resume_key(&queue, &key.pause)).await?;

@@ -219,6 +219,9 @@ impl Dashboard {
     /// `like` (a group of errors), `after`, `before`, `enqueued_after`, `enqueued_before`, `attempts` and `payload`. To
     /// act only on listed dead letters, add the `snapshot` from `GET /dead`. A `POST` takes a form and needs the header
     /// `X-Queuey-Dashboard: 1`.
+    ///
+    /// The `name` of a listed key is a digest, and not the key itself. Copy it from the entry in `GET /outbox`, or for a rate or
+    /// a breaker in `GET /queues`.
     pub fn router<S: Clone + Send + Sync + 'static>(self) -> Router<S> {
         let origin = self.origin.clone();
         match self.into_shared() {

@@ -49,7 +49,7 @@ pub(super) fn missing_state_hint(state: &str, similar: &[(&str, Place)]) -> Stri
 pub(super) fn missing_handler_hint(undiscovered: Option<&Origin>) -> String {
     match undiscovered {
         Some(function) => format!("call `.discover_handlers()`, and it will find {function}"),
-        None => "add one with `.handler(...)`, or write one with `#[handler]`".to_owned(),
+        None => "add one with `.handler(...)`, or write one with `#[handler]`; if another worker runs the job, leave its queue out of `.queues(...)`".to_owned(),
     }
 }
 

@@ -79,7 +79,7 @@ impl Outbox {
         let (name, text, shown): (String, Option<String>, _) = Params::read(form, |params| {
             Ok((params.require("name")?, params.take("key")?, ShownState::take(params)?))
         })?;
-        let ended = || Failure::not_found("this key is no longer paused");
+        let ended = || Failure::not_found("this key is no longer paused, or no listed key has this `name`");
         // The page reloads after a refusal too.
         self.survey.clear().await;
         let key = self.find_key(&name, text).await?.ok_or_else(ended)?;
