@@ -11,7 +11,7 @@ use queuey::{
     ops::{Management, QueueAccess},
     prelude::*,
 };
-use queuey_broker_tests::{ClosedPort, Cluster, Running, eventually, is_long, until};
+use queuey_broker_tests::{ClosedPort, Cluster, Running, broker_version, eventually, is_long, until};
 use queuey_core::operate::Operate;
 use tokio::{sync::watch, time::sleep};
 
@@ -89,13 +89,16 @@ async fn no_job_runs_after_a_complete_clear_whose_leader_was_killed() {
     let worker = Running::start(builder).await;
     let queue = producer.queue(Shop::Mails);
     let moments = if is_long() { 20 } else { 3 };
+    // RabbitMQ 4.0 to 4.2 keeps delayed jobs out of reach without a policy, so no clear is complete before they are due.
+    let needs_policy = ((4, 0)..(4, 3)).contains(&broker_version(cluster.members()[0].url()));
+    let longest_delay = if needs_policy { 4 } else { 600 };
     for moment in (0..moments).map(|step| Duration::from_millis(150 + 2_400 * step / moments)) {
         gate.send_replace(false);
         eventually("the broker takes a job", async || producer.enqueue(&Blocker).await.is_ok()).await;
         until("the slot is taken", || worker.stats().in_flight == 1).await;
         let leader = cluster.leader_of(QUEUE).await;
         producer.try_enqueue_many(&Vec::from_iter((0..200).map(|_| Mail))).await.unwrap();
-        for seconds in [1, 2, 3, 600] {
+        for seconds in [1, 2, 3, longest_delay] {
             producer.enqueue_after(&Mail, Duration::from_secs(seconds)).await.unwrap();
         }
         let killing = async {
