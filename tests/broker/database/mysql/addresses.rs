@@ -1,4 +1,4 @@
-//! Addresses that demand TLS. Only the test server of Oracle MySQL has TLS, with a certificate that no authority has signed.
+//! Addresses that demand TLS. Only the test servers of Oracle MySQL and MariaDB 11.8 have TLS, with a certificate that no authority has signed.
 
 use sqlx::MySql;
 
