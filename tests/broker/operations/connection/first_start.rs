@@ -10,7 +10,8 @@ use crate::fixtures::backend_and_jobs::connect;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "first")]
 enum Mailer {
-    #[queue(max_priority = 5)]
+    // With only one declared priority, a worker also starts on RabbitMQ 3.
+    #[queue(max_priority = 5, priority = 0)]
     Mails,
 }
 
