@@ -11,7 +11,9 @@ use queuey::{
     ops::{Management, QueueAccess},
     prelude::*,
 };
-use queuey_broker_tests::{ClosedPort, Cluster, Running, broker_version, eventually, is_long, until};
+use queuey_broker_tests::{
+    ClosedPort, Cluster, Running, broker_version, eventually, is_long, require, until,
+};
 use queuey_core::operate::Operate;
 use tokio::{sync::watch, time::sleep};
 
@@ -58,6 +60,9 @@ async fn count_messages(backend: &RabbitMqBackend) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_job_runs_after_a_complete_clear_whose_leader_was_killed() {
     let cluster = Cluster::start().await;
+    let version = broker_version(cluster.members()[0].url());
+    // RabbitMQ 3 keeps the jobs of a cancelled consumer whose node was killed, and each clear is then refused.
+    require(version >= (4, 0), "RabbitMQ 4.0");
     let backend = connect(&cluster).await;
     let producer = Producer::<Shop>::new(backend.clone()).await.unwrap();
     let marked = watch::Sender::new(Duration::ZERO);
@@ -90,8 +95,7 @@ async fn no_job_runs_after_a_complete_clear_whose_leader_was_killed() {
     let queue = producer.queue(Shop::Mails);
     let moments = if is_long() { 20 } else { 3 };
     // RabbitMQ 4.0 to 4.2 keeps delayed jobs out of reach without a policy, so no clear is complete before they are due.
-    let needs_policy = ((4, 0)..(4, 3)).contains(&broker_version(cluster.members()[0].url()));
-    let longest_delay = if needs_policy { 4 } else { 600 };
+    let longest_delay = if version < (4, 3) { 4 } else { 600 };
     for moment in (0..moments).map(|step| Duration::from_millis(150 + 2_400 * step / moments)) {
         gate.send_replace(false);
         eventually("the broker takes a job", async || producer.enqueue(&Blocker).await.is_ok()).await;
@@ -110,8 +114,11 @@ async fn no_job_runs_after_a_complete_clear_whose_leader_was_killed() {
         let mut is_complete = result.is_ok_and(|report| report.is_complete());
         let mut cleared_at = Instant::now();
         leader.restart().await;
+        let deadline = Instant::now() + Duration::from_mins(5);
         while !is_complete {
-            is_complete = queue.clear().await.is_ok_and(|report| report.is_complete());
+            let result = queue.clear().await;
+            assert!(Instant::now() < deadline, "no clear is complete: {result:?}");
+            is_complete = result.is_ok_and(|report| report.is_complete());
             cleared_at = Instant::now();
         }
         gate.send_replace(true);
