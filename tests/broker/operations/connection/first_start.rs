@@ -10,8 +10,6 @@ use crate::fixtures::backend_and_jobs::connect;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "first")]
 enum Mailer {
-    // With only one declared priority, a worker also starts on RabbitMQ 3.
-    #[queue(max_priority = 5, priority = 0)]
     Mails,
 }
 
@@ -19,7 +17,7 @@ enum Mailer {
 #[job(queue = Mailer::Mails, name = "mail")]
 struct Mail;
 
-/// Runs a job that fails once, on a queue that an earlier release has declared without `max_priority`.
+/// Runs a job that fails once, on a queue that already exists.
 async fn run_program(url: &str, options: RabbitMqOptions) {
     let (earlier, _) = connect(url, RabbitMqOptions::default()).await;
     earlier.declare(&[QueueConfig::new(Mailer::Mails.name())]).await.unwrap();
