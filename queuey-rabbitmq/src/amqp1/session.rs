@@ -1,6 +1,9 @@
 //! Sessions, which share a connection as channels do in AMQP 0-9-1.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
@@ -13,13 +16,17 @@ use tokio::sync::mpsc;
 /// Size of the session windows, in frames. It is never reached, because link credit limits the deliveries.
 const WINDOW: u32 = 1 << 30;
 
+/// Maximum number of channels of a connection, which is also RabbitMQ's default limit.
+const MAX_CHANNELS: usize = 64;
+
 /// A received frame and its payload.
 pub(super) type Frame = (Performative, Option<Bytes>);
 
 /// The sessions of one connection, by channel number.
 pub(super) struct Sessions {
     slots: Mutex<Vec<Slot>>,
-    max_channel: u16,
+    /// Number of sessions that have begun.
+    begun: AtomicU64,
     /// Reason that the connection has failed.
     failure: OnceLock<String>,
     /// Encoded frames for the connection to write. A session sends only a few, so the sessions bound the queue.
@@ -32,13 +39,16 @@ struct Slot {
     /// `None` after the broker has ended the session.
     incoming: Option<mpsc::UnboundedSender<Frame>>,
     is_open_here: bool,
+    /// Position of the latest session among all of the connection. `None` if the number is unused.
+    last_use: Option<u64>,
 }
 
 impl Sessions {
     pub(super) fn new(open: &Open, outgoing: mpsc::UnboundedSender<Bytes>) -> Arc<Self> {
+        let slots = (0..=open.channel_max).take(MAX_CHANNELS).map(|_| Slot::default());
         Arc::new(Sessions {
-            slots: Mutex::default(),
-            max_channel: open.channel_max,
+            slots: Mutex::new(slots.collect()),
+            begun: AtomicU64::new(0),
             failure: OnceLock::new(),
             outgoing,
         })
@@ -46,19 +56,19 @@ impl Sessions {
 
     /// Begins a session without waiting for the reply. Returns `None` if the connection is closed, or if it
     /// has no free channel number.
+    ///
+    /// Takes the free number whose last use is the oldest. RabbitMQ 4.0 still routes a number to its former session
+    /// shortly after that session's `end`, and then never answers.
     pub(super) fn begin(self: &Arc<Self>) -> Option<Session> {
         let mut slots = self.slots.lock();
-        let is_free = |slot: &Slot| slot.incoming.is_none() && !slot.is_open_here;
-        let index = slots.iter().position(is_free).unwrap_or(slots.len());
-        let channel = u16::try_from(index).ok()?;
-        if channel > self.max_channel || self.is_closed() {
+        if self.is_closed() {
             return None;
         }
-        if index == slots.len() {
-            slots.push(Slot::default());
-        }
+        let free = (0..).zip(slots.iter_mut()).filter(|(_, it)| it.incoming.is_none() && !it.is_open_here);
+        let (channel, slot) = free.min_by_key(|(_, slot)| slot.last_use)?;
         let (sender, incoming) = mpsc::unbounded_channel();
-        slots[index] = Slot { incoming: Some(sender), is_open_here: true };
+        let last_use = Some(self.begun.fetch_add(1, Relaxed));
+        *slot = Slot { incoming: Some(sender), is_open_here: true, last_use };
         let sessions = self.clone();
         let buffer = BytesMut::new();
         let mut session = Session { sessions, channel, incoming, buffer, next_incoming_id: None };
@@ -149,5 +159,28 @@ impl Drop for Session {
         self.queue(&Performative::End(End::default()), None);
         self.send();
         self.sessions.slots.lock()[usize::from(self.channel)].is_open_here = false;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_channel_number_returns_only_after_all_others_and_after_both_ends() {
+        let (outgoing, _written) = mpsc::unbounded_channel();
+        let sessions = Sessions::new(&Open { channel_max: 2, ..Open::new("broker") }, outgoing);
+        let answer_end = |channel| sessions.route(channel, (Performative::End(End::default()), None));
+        let use_next = || sessions.begin().map(|session| session.channel).inspect(|it| answer_end(*it));
+        assert_eq!([(); 4].map(|()| use_next()), [0, 1, 2, 0].map(Some));
+
+        let open = sessions.begin().unwrap();
+        let unanswered = sessions.begin().unwrap().channel;
+        answer_end(open.channel);
+        assert_eq!([use_next(), use_next()], [Some(0), Some(0)]);
+        let _last = sessions.begin().unwrap();
+        assert_eq!(use_next(), None);
+        answer_end(unanswered);
+        assert_eq!(use_next(), Some(unanswered));
     }
 }
