@@ -90,7 +90,7 @@ async fn complaints(node: &Node, from: usize) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn under_an_expiry_no_job_or_dead_letter_is_lost_and_none_is_early() {
     let node = node_with_renewals().await;
-    node.ctl(&["set_policy", "expiry", "^renewal", r#"{"expires": 10000}"#, "--apply-to", "queues"]).await;
+    node.ctl(&["set_policy", "expiry", "^renewal", r#"{"expires": 15000}"#, "--apply-to", "queues"]).await;
     let admin = Admin::new(node.url());
     // The worker creates only the lowest levels, and knows nothing of the others.
     let (other, _) = connect(node.url(), RabbitMqOptions::default()).await;
