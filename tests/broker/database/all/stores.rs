@@ -7,7 +7,7 @@ use queuey_sqlx::{Error, JobFilter, Relay, Result, Unique, UniqueJob};
 use crate::{
     DB,
     jobs::{HOUR, MOMENT, Order, Work, memory, worker},
-    test_database::{Store, enqueuer},
+    test_database::Store,
     tracked_application::{Export, Shop, broker, link},
 };
 
@@ -24,19 +24,30 @@ async fn enqueue(store: &Application<DB>) -> Result<UniqueJob> {
 
 /// Starts a store whose relay takes two rows at once, has finished its first batch, and then polls only after an enqueue.
 pub(crate) async fn start_idle(database: &Store<DB>, backend: Arc<dyn Backend>) -> Application<DB> {
-    database.enqueue(&Order(0), EnqueueOptions::now()).await;
-    let builder = Application::builder(database.pool.clone(), backend);
-    let store = builder.relay(|relay| relay.batch_size(2).poll_interval(HOUR).listen(false)).start().await;
-    eventually("the first batch ends", async || database.count("queuey_outbox").await == 0).await;
-    store.unwrap()
+    start_idle_in("", database, backend).await
 }
 
-/// Lets a store enqueue without waking its relay. Returns another store, after whose enqueues that relay stays idle too.
-pub(crate) async fn unwatched(store: &Application<DB>) -> Application<DB> {
+/// Starts an idle store that has enqueued, and whose relay still takes no row before the stop.
+pub(crate) async fn start_idle_until_stop(
+    database: &Store<DB>,
+    backend: Arc<dyn Backend>,
+) -> Application<DB> {
+    // An enqueue in the relay's own scope would start its polls.
+    let store = start_idle_in("elsewhere", database, backend).await;
     let mut tx = store.begin().await.unwrap();
-    store.on(&mut tx).enqueue_after(&Order(0), HOUR).await.unwrap();
+    store.on(&mut tx).enqueue(&Order(0)).await.unwrap();
     tx.rollback().await.unwrap();
-    enqueuer(&store.pool).await
+    store
+}
+
+/// The store enqueues in `scope`, and its relay takes the rows without a scope.
+async fn start_idle_in(scope: &str, database: &Store<DB>, backend: Arc<dyn Backend>) -> Application<DB> {
+    database.enqueue(&Order(0), EnqueueOptions::now()).await;
+    let builder = Application::builder(database.pool.clone(), backend).scope(scope);
+    let builder = builder.relay(|relay| relay.scope("").batch_size(2).poll_interval(HOUR).listen(false));
+    let store = builder.start().await.unwrap();
+    eventually("the first batch ends", async || database.count("queuey_outbox").await == 0).await;
+    store
 }
 
 #[tokio::test]
@@ -75,8 +86,8 @@ async fn only_a_store_on_a_memory_address_refuses_the_tables_of_a_broker() {
 #[tokio::test]
 async fn a_stop_publishes_the_jobs_that_its_store_has_enqueued() {
     let database = Store::<DB>::shared().await;
-    let store = start_idle(&database, memory().await).await;
-    unwatched(&store).await.enqueue_many(&[1, 2, 3].map(Order)).await.unwrap();
+    let store = start_idle_until_stop(&database, memory().await).await;
+    database.enqueuer::<Work>().await.enqueue_many(&[1, 2, 3].map(Order)).await.unwrap();
     store.stop().await;
     assert_eq!(database.count("queuey_outbox").await, 0);
 }

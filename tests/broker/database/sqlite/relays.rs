@@ -8,7 +8,7 @@ use sqlx::Sqlite;
 use tokio::time::timeout;
 
 use crate::{
-    all::stores::{Application, start_idle, unwatched},
+    all::stores::{Application, start_idle, start_idle_until_stop},
     jobs::{HOUR, MOMENT, Order, Work, memory},
     process::Process,
     test_database::{Store, connect},
@@ -111,9 +111,9 @@ async fn a_stop_gives_up_its_last_batch_if_the_broker_is_blocked_or_silent() {
         let proxy = Proxy::start(&url).await;
         let options = RabbitMqOptions::default().publish_timeout(HOUR).blocked_timeout(HOUR);
         let backend = RabbitMqBackend::with_options(proxy.url(), options).await.unwrap();
-        let store = start_idle(&database, Arc::new(backend)).await;
+        let store = start_idle_until_stop(&database, Arc::new(backend)).await;
         fault(&proxy);
-        unwatched(&store).await.enqueue(&Order(1)).await.unwrap();
+        database.enqueue(&Order(1), EnqueueOptions::now()).await;
         timeout(HOUR / 60, store.stop()).await.unwrap();
         assert_eq!(database.count("queuey_outbox where tries = 0").await, 1);
         proxy.cut();
