@@ -101,8 +101,10 @@ async fn under_an_expiry_no_job_or_dead_letter_is_lost_and_none_is_early() {
     let rounds = AtomicU32::new(0);
     let renewing = async {
         loop {
+            let began = Instant::now();
             backend.renew_queues().await;
-            rounds.fetch_add(1, Relaxed);
+            // A queue expires if two rounds are too far apart, so the output of a failure shows their times.
+            println!("round {} took {:?}", rounds.fetch_add(1, Relaxed), began.elapsed());
             sleep(SECOND / 2).await;
         }
     };
