@@ -147,8 +147,9 @@ impl NodeOptions {
         });
         let (management, logins) =
             (management.unwrap_or_default(), if is_demanded { EXTERNAL_LOGIN } else { "" });
+        // A node loads code in its first handshake, which can exceed the default of 5 s on a busy machine.
         format!(
-            "{}\n{management}listeners.ssl.1 = 127.0.0.1:{port}\n{}{logins}",
+            "{}\n{management}listeners.ssl.1 = 127.0.0.1:{port}\nssl_handshake_timeout = 60000\n{}{logins}",
             self.conf,
             tls("ssl_options")
         )
