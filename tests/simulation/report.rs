@@ -39,5 +39,14 @@ pub(crate) fn describe(scenario: &Scenario, history: &History, violation: &Viola
     for (at, event) in &events[events.len().saturating_sub(TIMELINE_EVENTS)..] {
         writeln!(text, "{at:>7} {event:?}").unwrap();
     }
+    // The cause of a stall is long before it, and its end shows which time limit has run out.
+    if violation.rule == Rule::SilentStall {
+        text += "all events of the job and of the fleet:\n";
+        for (at, event) in
+            history.events.iter().filter(|(_, it)| it.concerns(|job| violation.jobs.contains(&job)))
+        {
+            writeln!(text, "{at:>7} {event:?}").unwrap();
+        }
+    }
     text
 }

@@ -96,10 +96,11 @@ impl<DB: Db> Database for Created<DB> {
             "sqlite" => self.url.clone(),
             _ => socket.listen(&self.url, &self.folder.join(&Uuid::now_v7().simple().to_string()[20..])),
         });
-        let (closing, ended) = (pool.clone(), killed.clone());
+        let (closing, ended, broker) = (pool.clone(), killed.clone(), backend.clone());
         tokio::spawn(async move {
             ended.cancelled().await;
-            closing.close().await;
+            // A relay that waits for a confirm would keep its lock on SQLite, which a real kill frees.
+            let _ = tokio::join!(closing.close(), broker.close());
         });
         Arc::new(Process::new(&self.tables, (pool.clone(), Once::new(pool)), backend, killed))
     }
