@@ -156,11 +156,12 @@ impl Shared {
         *self.server.version.get_or_init(identify)
     }
 
-    /// Warns of the first job whose priority the broker doesn't follow.
+    /// Warns of the first job whose priority the broker doesn't follow. A deferred job has a priority that nobody chose.
     #[inline]
     pub(super) fn warn_of_priority(&self, job: &Envelope) {
         let pending = &self.server.must_warn_of_priorities;
         if job.priority > 0
+            && job.deferrals == 0
             && pending.load(Relaxed)
             && self.declared_config(&job.queue).is_ok_and(|queue| queue.kind == QueueKind::Quorum)
             && pending.swap(false, Relaxed)

@@ -10,7 +10,7 @@ use queuey_broker_tests::{
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use crate::fixtures::backend_and_jobs::{SECOND, next};
+use crate::fixtures::backend_and_jobs::{SECOND, job, next};
 
 const KILLS: usize = 20;
 const JOBS_PER_KILL: usize = 1_000;
@@ -183,41 +183,46 @@ mod each_version {
             admin.delete_levels(queue.name(), 0).await;
         }
     }
-}
 
-#[tokio::test]
-async fn a_quorum_queue_delivers_by_priority_and_an_older_broker_causes_a_warning() {
-    queue_set!(Set { Work: |queue| QueueConfig::new(queue.name) });
-    #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, name = "ranked")]
-    struct Ranked(u8);
-    let url = shared_broker();
-    let (log, _guard) = captured();
-    let backend = queuey::connect(&url).await.unwrap();
-    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
-    let priorities = [0, 3, 10, 1, 5, 4, 9, 0];
-    for priority in priorities {
-        producer.enqueue_with(&Ranked(priority), EnqueueOptions::now().priority(priority)).await.unwrap();
+    #[tokio::test]
+    async fn a_quorum_queue_delivers_by_priority_and_an_older_broker_causes_a_warning() {
+        queue_set!(Set { Work: |queue| QueueConfig::new(queue.name) });
+        #[derive(Serialize, Deserialize, Job)]
+        #[job(queue = Set::Work, name = "ranked")]
+        struct Ranked(u8);
+        let url = shared_broker();
+        let (log, _guard) = captured();
+        let backend = queuey::connect(&url).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+        let warnings = || log.lines_with(&["WARN", "priorities", Set::Work.name()]);
+        // A relay publishes such a job after the pause of its key.
+        backend.publish(&job(&Set::Work.config(), "deferred").deferred(10), None).await.unwrap();
+        assert_eq!(warnings(), 0, "{}", log.text());
+        let admin = Admin::new(&url);
+        admin.take_all(Set::Work.name()).await;
+
+        let priorities = [0, 3, 10, 1, 5, 4, 9, 0];
+        for priority in priorities {
+            producer.enqueue_with(&Ranked(priority), EnqueueOptions::now().priority(priority)).await.unwrap();
+        }
+        // The broker would give a job without a priority the priority 4.
+        producer.enqueue(&Ranked(0)).await.unwrap();
+        let mut stream = backend.consume(&Set::Work.config()).await.unwrap();
+        let mut delivered = Vec::new();
+        while delivered.len() <= priorities.len() {
+            let delivery = next(&mut stream).await;
+            delivered.push(delivery.envelope().decode::<Ranked>().unwrap().0);
+            delivery.ack().await.unwrap();
+        }
+        assert_eq!(log.lines_with(&["the broker is RabbitMQ"]), 1, "{}", log.text());
+        match broker_version(&url) {
+            (4, 3) => assert_eq!((delivered, warnings()), (vec![10, 9, 5, 4, 3, 1, 0, 0, 0], 0)),
+            (3, _) | (4, ..3) => assert_eq!(warnings(), 1, "{}", log.text()),
+            _ => {}
+        }
+        drop(stream);
+        backend.close().await.unwrap();
+        admin.delete_all(Set::Work.name(), &[]).await;
+        admin.delete_levels(Set::Work.name(), 0).await;
     }
-    // The broker would give a job without a priority the priority 4.
-    producer.enqueue(&Ranked(0)).await.unwrap();
-    let mut stream = backend.consume(&Set::Work.config()).await.unwrap();
-    let mut delivered = Vec::new();
-    while delivered.len() <= priorities.len() {
-        let delivery = next(&mut stream).await;
-        delivered.push(delivery.envelope().decode::<Ranked>().unwrap().0);
-        delivery.ack().await.unwrap();
-    }
-    assert_eq!(log.lines_with(&["the broker is RabbitMQ"]), 1, "{}", log.text());
-    let warnings = log.lines_with(&["WARN", "priorities", Set::Work.name()]);
-    match broker_version(&url) {
-        (4, 3) => assert_eq!((delivered, warnings), (vec![10, 9, 5, 4, 3, 1, 0, 0, 0], 0)),
-        (3, _) | (4, ..3) => assert_eq!(warnings, 1, "{}", log.text()),
-        _ => {}
-    }
-    drop(stream);
-    backend.close().await.unwrap();
-    let admin = Admin::new(&url);
-    admin.delete_all(Set::Work.name(), &[]).await;
-    admin.delete_levels(Set::Work.name(), 0).await;
 }
