@@ -153,7 +153,18 @@ async fn retries_are_punctual_or_reported() {
     let (log, _guard) = captured();
     let application = Application::start::<DEFAULT>(&url).await;
     if ((4, 0)..(4, 3)).contains(&broker_version(&url)) {
-        until("health reports the lateness", || application.lateness().is_some()).await;
+        // On a busy machine, all retries can become due while the level has no other job, and then none is late.
+        let producer = Producer::<Set>::new_undeclared(application.backend.clone());
+        for wave in 1.. {
+            let has_run = || application.runs.retries.load(SeqCst) >= wave * RETRIES;
+            until("health reports the lateness", || application.lateness().is_some() || has_run()).await;
+            if application.lateness().is_some() {
+                break;
+            }
+            assert!(wave < 5, "no retry was late");
+            tokio::time::sleep(DELAY / 2).await;
+            producer.try_enqueue_many(&[Task::<DEFAULT>::FailOnce; RETRIES]).await.unwrap();
+        }
         let detail = application.lateness().unwrap();
         let words = [application.queue.name(), "`punctual_delays(true)`", "4.3"];
         assert!(words.iter().all(|word| detail.contains(word)), "{detail}");
