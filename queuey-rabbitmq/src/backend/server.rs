@@ -156,7 +156,7 @@ impl Shared {
         *self.server.version.get_or_init(identify)
     }
 
-    /// Warns of the first job whose priority the broker doesn't follow. A deferred job has a priority that nobody chose.
+    /// Warns of the first job whose priority the broker doesn't follow. A deferral sets its own priority, so it causes no warning.
     #[inline]
     pub(super) fn warn_of_priority(&self, job: &Envelope) {
         let pending = &self.server.must_warn_of_priorities;
