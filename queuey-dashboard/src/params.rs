@@ -107,9 +107,9 @@ pub(crate) fn parse_value<T: FromStr<Err: fmt::Display>>(name: &str, value: &str
     value.parse().map_err(|error| Failure::invalid(format!("the value of `{name}` is invalid: {error}")))
 }
 
-impl maud::Render for Params {
-    fn render_to(&self, buffer: &mut String) {
-        self.to_string().render_to(buffer);
+impl maud::ToHtml for Params {
+    fn append_html_to(&self, output: &mut maud::Output) {
+        output.push(maud::display(self));
     }
 }
 

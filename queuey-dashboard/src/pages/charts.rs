@@ -1,6 +1,6 @@
 //! The charts of the last hour: runs for each minute, and the backlog.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use queuey_core::{backend::now_ms, control::Minute};
 
 use super::widgets::sentence;
@@ -25,7 +25,7 @@ struct Runs<'a> {
 }
 
 /// Renders the small chart of one queue's runs.
-pub(super) fn of_runs(queue: &str, minutes: &[Minute]) -> Markup {
+pub(super) fn of_runs(queue: &str, minutes: &[Minute]) -> Html {
     let runs = Runs::new(minutes, now_ms());
     html! {
         figure .card.chart data-key=(queue) {
@@ -42,7 +42,7 @@ pub(super) fn of_queue(
     runs: Result<&[Minute], &str>,
     backlog: Result<&[u64], &str>,
     ready: Option<u64>,
-) -> Markup {
+) -> Html {
     let runs = runs.map(|minutes| Runs::new(minutes, now_ms()));
     let backlog = backlog.map(|samples| last_hour(samples, ready));
     html! {
@@ -79,7 +79,7 @@ impl<'a> Runs<'a> {
         }
     }
 
-    fn legend(&self) -> Markup {
+    fn legend(&self) -> Html {
         html! {
             span .succeeded { (count(self.succeeded)) " succeeded" }
             span .failed { (count(self.failed)) " failed" }
@@ -87,7 +87,7 @@ impl<'a> Runs<'a> {
     }
 
     /// Renders one bar for each minute, with the failures below the successes. A bar of `top` runs has the full height.
-    fn bars(&self, top: u64) -> Markup {
+    fn bars(&self, top: u64) -> Html {
         let label =
             format!("{} succeeded and {} failed in the last hour", count(self.succeeded), count(self.failed));
         canvas(
@@ -97,7 +97,7 @@ impl<'a> Runs<'a> {
     }
 }
 
-fn bar(x: u64, minute: &Minute, top: u64) -> Markup {
+fn bar(x: u64, minute: &Minute, top: u64) -> Html {
     let failed = height(minute.failed, top);
     let all = height(minute.failed + minute.succeeded, top);
     html! {
@@ -116,7 +116,7 @@ fn last_hour(samples: &[u64], ready: Option<u64>) -> Vec<u64> {
 }
 
 /// Renders numbers as a filled line that ends at the right edge.
-fn area(samples: &[u64], top: u64) -> Markup {
+fn area(samples: &[u64], top: u64) -> Html {
     let left = WIDTH - BAR_STEP * (samples.len().max(1) as u64 - 1);
     let point = |(index, jobs): (usize, &u64)| {
         format!("{},{}", left + index as u64 * BAR_STEP, HEIGHT - height(*jobs, top))
@@ -133,12 +133,12 @@ fn area(samples: &[u64], top: u64) -> Markup {
     )
 }
 
-fn canvas(label: &str, content: &Markup) -> Markup {
+fn canvas(label: &str, content: &Html) -> Html {
     html! { svg viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) preserveAspectRatio="none" role="img" aria-label=(label) { (content) } }
 }
 
 /// Puts a scale that has room for `peak` beside a chart. `draw` receives the top of the scale.
-fn with_scale(peak: u64, draw: impl FnOnce(u64) -> Markup) -> Markup {
+fn with_scale(peak: u64, draw: impl FnOnce(u64) -> Html) -> Html {
     let top = round_up(peak);
     html! {
         div .plot {

@@ -1,6 +1,6 @@
 //! The health page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::widgets::{badge, heading, notice, sentence, table};
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
     health::{Check, Health},
 };
 
-pub(super) fn render(view: &Dated<Health>) -> Markup {
+pub(super) fn render(view: &Dated<Health>) -> Html {
     let is_about = |about| view.checks.iter().all(|check| check.state != "warning" || check.about == about);
     let subject = if is_about("outbox") {
         "outbox has"
@@ -30,7 +30,7 @@ pub(super) fn render(view: &Dated<Health>) -> Markup {
     html! { (heading("Health", &[("Checks", Some(view.read_ms))], &[])) (verdict) (table(["Check", "Result", "Finding", "Remedy"], rows)) }
 }
 
-fn row(check: &Check) -> [Markup; 4] {
+fn row(check: &Check) -> [Html; 4] {
     let result = match check.state {
         "fine" => badge("good", "Fine"),
         "warning" => badge("warn", "Warning"),

@@ -1,6 +1,6 @@
 //! One dead letter, which expands to its error, payload and actions.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use queuey_ops::short_reason;
 
 use super::widgets::{Action, attempt_errors, badge, dead_url, time};
@@ -16,7 +16,7 @@ use crate::{
 const MAX_PREVIEW_CHARS: usize = 200;
 
 /// Renders a dead letter. `params` are the queue and the filter of the page.
-pub(super) fn render(entry: &Entry, params: &Params, access: Access) -> Markup {
+pub(super) fn render(entry: &Entry, params: &Params, access: Access) -> Html {
     let job_type = entry.job_type.as_deref().unwrap_or("Not a job");
     html! {
         // With the fingerprint as the key, a reload can't move a tick to another dead letter.
@@ -38,7 +38,7 @@ pub(super) fn render(entry: &Entry, params: &Params, access: Access) -> Markup {
     }
 }
 
-fn details(entry: &Entry, params: &Params, access: Access) -> Markup {
+fn details(entry: &Entry, params: &Params, access: Access) -> Html {
     html! {
         div {
             h3 { "Error " (badge("", &entry.cause)) }
@@ -55,7 +55,7 @@ fn details(entry: &Entry, params: &Params, access: Access) -> Markup {
     }
 }
 
-fn edits(entry: &Entry) -> Markup {
+fn edits(entry: &Entry) -> Html {
     html! {
         @for edit in &entry.edits {
             h3 { "Before the edit " (time(edit.at_ms)) " " (badge("", &edit.cause)) }
@@ -67,7 +67,7 @@ fn edits(entry: &Entry) -> Markup {
 }
 
 /// Renders the payload, and its fields as links to the dead letters with the same value.
-fn payload(entry: &Entry, params: &Params) -> Markup {
+fn payload(entry: &Entry, params: &Params) -> Html {
     let is_whole_job = entry.job_type.is_some() && !entry.is_truncated;
     html! {
         h3 {
@@ -85,7 +85,7 @@ fn payload(entry: &Entry, params: &Params) -> Markup {
     }
 }
 
-fn chain(entry: &Entry) -> Markup {
+fn chain(entry: &Entry) -> Html {
     html! {
         h3 { "Rest of the chain, which continues after a replay" }
         ol {
@@ -96,7 +96,7 @@ fn chain(entry: &Entry) -> Markup {
     }
 }
 
-fn facts(entry: &Entry) -> Markup {
+fn facts(entry: &Entry) -> Html {
     let own = [
         ("Job id", entry.id.clone()),
         ("Attempts", entry.attempts.map(|attempts| attempts.to_string())),
@@ -109,7 +109,7 @@ fn facts(entry: &Entry) -> Markup {
     html! { @for (name, value) in all { dt { (name) } dd { (value) } } }
 }
 
-fn actions(entry: &Entry, page: &Params, id: &str) -> Markup {
+fn actions(entry: &Entry, page: &Params, id: &str) -> Html {
     let params = &Params::of_queue(page.get("queue"))
         .with("id", id)
         .with("fingerprint", &entry.fingerprint)

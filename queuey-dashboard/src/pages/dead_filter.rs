@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::widgets::dead_url;
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
 /// Number of values of a field that are visible at first.
 const VISIBLE_VALUES: usize = 10;
 
-pub(super) fn form(params: &Params) -> Markup {
+pub(super) fn form(params: &Params) -> Html {
     let inputs = |inputs: &[(&str, &str, &str)]| {
         html! {
             @for (name, label, example) in inputs {
@@ -46,7 +46,7 @@ pub(super) fn conditions(params: &Params) -> Vec<(String, Params)> {
 }
 
 /// Renders the payload values and job types of the matches as links that narrow the filter.
-pub(super) fn suggestions(params: &Params, listing: &Listing) -> Markup {
+pub(super) fn suggestions(params: &Params, listing: &Listing) -> Html {
     let is_lower_bound = |name: &str| listing.lower_bounds.iter().any(|own| own == name);
     let fields = listing.fields.iter().map(|(pointer, counts)| {
         values(pointer.trim_start_matches('/'), counts, is_lower_bound(pointer), |value| {
@@ -70,7 +70,7 @@ pub(super) fn suggestions(params: &Params, listing: &Listing) -> Markup {
     }
 }
 
-fn values(title: &str, counts: &Counts, is_lower_bound: bool, narrow: impl Fn(&str) -> Params) -> Markup {
+fn values(title: &str, counts: &Counts, is_lower_bound: bool, narrow: impl Fn(&str) -> Params) -> Html {
     let mut counts: Vec<_> = counts.iter().collect();
     counts.sort_by_key(|(_, number)| Reverse(**number));
     let links = |counts: &[(&String, &u64)]| {

@@ -1,6 +1,6 @@
 //! The page of a queue's dead letters.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_core::backend::now_ms;
 use queuey_ops::short_reason;
 
@@ -34,7 +34,7 @@ pub(super) fn render(
     listing: &Listing,
     operations: &[Operation],
     access: Access,
-) -> Markup {
+) -> Html {
     let params = &request.params;
     let own = operations.iter().filter(|operation| operation.queue == params.get("queue")).enumerate();
     let shown = own.filter(|(index, operation)| {
@@ -50,7 +50,7 @@ pub(super) fn render(
     let can_act =
         is_complete && listing.matched > 0 && shown.iter().all(|operation| operation.finished_ms.is_some());
     let matches = match (listing.matched, listing.total) {
-        (0, _) if !is_complete => Markup::default(),
+        (0, _) if !is_complete => Html::default(),
         (0, _) if !params.get("id").is_empty() && shown.is_empty() => empty(
             "No dead letter matches the filter",
             "It may be replayed or deleted. The status of a replayed job stays `dead` until the job starts.",
@@ -84,25 +84,25 @@ pub(super) fn render(
 }
 
 /// Renders the operations of all queues that run, or that have ended before their last dead letter.
-pub(super) fn render_open(operations: &[Operation], access: Access) -> Markup {
+pub(super) fn render_open(operations: &[Operation], access: Access) -> Html {
     let open =
         operations.iter().filter(|operation| operation.finished_ms.is_none() || operation.is_unfinished());
     html! { div #operations role="status" { @for open in open { (operation(open, access)) } } }
 }
 
 /// Renders the form with the reason why its values are invalid.
-pub(super) fn render_mistake(params: &Params, message: &str) -> Markup {
-    frame(params, &Markup::default(), &notice("bad", message))
+pub(super) fn render_mistake(params: &Params, message: &str) -> Html {
+    frame(params, &Html::default(), &notice("bad", message))
 }
 
-fn frame(params: &Params, suggestions: &Markup, content: &Markup) -> Markup {
+fn frame(params: &Params, suggestions: &Html, content: &Html) -> Html {
     html! {
         h1 { a href="dead" { "Dead letters" } " / " (params.get("queue")) }
         div .split { aside .card { (form(params)) (suggestions) } div { (content) } }
     }
 }
 
-fn status(params: &Params, listing: &Listing) -> Markup {
+fn status(params: &Params, listing: &Listing) -> Html {
     let Some(finished_ms) = listing.finished_ms else {
         return html! {
             strong data-busy { "Reading… " (count(listing.matched)) " so far" }
@@ -119,7 +119,7 @@ fn status(params: &Params, listing: &Listing) -> Markup {
     html! { strong { (text) } small { "Read " (time(finished_ms)) " · " a href=(again) { "Refresh" } } }
 }
 
-fn warning(listing: &Listing) -> Option<Markup> {
+fn warning(listing: &Listing) -> Option<Html> {
     if let Some(error) = &listing.error {
         return Some(notice("bad", error));
     }
@@ -130,7 +130,7 @@ fn warning(listing: &Listing) -> Option<Markup> {
     (listing.finished_ms.is_some() && listing.scanned < listing.total).then(|| notice("warn", &text))
 }
 
-fn actions(page: &Params, listing: &Listing, access: Access) -> Markup {
+fn actions(page: &Params, listing: &Listing, access: Access) -> Html {
     let params = &listing.fixed.with("limit", &listing.matched.to_string());
     let confirmed = &params.with("snapshot", listing.snapshot.as_deref().unwrap_or_default());
     let scope: String = conditions(page).into_iter().map(|(text, _)| text + "\n").collect();
@@ -146,7 +146,7 @@ fn actions(page: &Params, listing: &Listing, access: Access) -> Markup {
             effect: &format!("{scope}{effect}"),
             fields,
         }
-        .render()
+        .to_html()
     };
     html! {
         @if access == Access::Write { (button("replay", "Replay", &replay_effect(listing), "speed")) }
@@ -172,7 +172,7 @@ fn replay_effect(listing: &Listing) -> String {
     }
 }
 
-fn operation(operation: &Operation, access: Access) -> Markup {
+fn operation(operation: &Operation, access: Access) -> Html {
     let Operation { id, done, limit, .. } = *operation;
     let (running, finished) = match operation.kind {
         Kind::Replay => ("Replaying", "Replayed"),
@@ -223,7 +223,7 @@ fn operation(operation: &Operation, access: Access) -> Markup {
     }
 }
 
-fn groups(params: &Params, listing: &Listing) -> Markup {
+fn groups(params: &Params, listing: &Listing) -> Html {
     let row = |group: &Group| {
         let url = dead_url(&params.replacing("cause", &group.cause).replacing("like", &group.like));
         let reason =
@@ -275,7 +275,7 @@ fn explain(cause: &str) -> &'static str {
     }
 }
 
-fn entries(request: &PageRequest, listing: &Listing, access: Access) -> Markup {
+fn entries(request: &PageRequest, listing: &Listing, access: Access) -> Html {
     let (page, pages) = (request.page, listing.matched.div_ceil(PAGE_SIZE));
     let position = match listing.finished_ms {
         _ if page <= pages => format!("Page {} of {}", count(page), count(pages)),
@@ -305,11 +305,11 @@ fn entries(request: &PageRequest, listing: &Listing, access: Access) -> Markup {
 }
 
 /// Renders the buttons for the ticked rows. The script adds their fingerprints, and their number to the texts.
-fn ticked_actions(queue: &str) -> Markup {
+fn ticked_actions(queue: &str) -> Html {
     let params = &Params::of_queue(queue);
     let button = |route, verb: &str, effect, fields| {
         let (label, question) = (&format!("{verb} ticked"), &format!("{verb} # of {queue}?"));
-        Action { route, params, label, question, effect, fields }.render()
+        Action { route, params, label, question, effect, fields }.to_html()
     };
     html! {
         div #ticked .actions role="group" aria-label="Ticked jobs" {

@@ -1,6 +1,6 @@
 //! The pages of delayed jobs.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_core::backend::now_ms;
 use queuey_ops::{DelayKind, DelayedGroup};
 
@@ -26,7 +26,7 @@ const SUMMARY_COLUMNS: [&str; 6] = ["Job type", "Kind", "Reason", ">Jobs", ">Fir
 /// Maximum number of rows in the summary.
 const MAX_GROUPS: usize = 20;
 
-pub(super) fn render_queues(view: &Dated<Overview>) -> Markup {
+pub(super) fn render_queues(view: &Dated<Overview>) -> Html {
     let rows = view.queues.iter().map(|queue| {
         let link = html! { a href=(delayed_url(&Params::of_queue(&queue.name))) { (queue.name) } };
         (
@@ -57,7 +57,7 @@ pub(super) fn render(
     pause: Option<&str>,
     has_database: bool,
     access: Access,
-) -> Markup {
+) -> Html {
     let queue = &Params::of_queue(params.get("queue"));
     html! {
         h1 { a href="delayed" { "Delayed jobs" } " / " (params.get("queue")) }
@@ -80,7 +80,7 @@ pub(super) fn render(
     }
 }
 
-fn form(params: &Params) -> Markup {
+fn form(params: &Params) -> Html {
     html! {
         form .actions.filters action="delayed" {
             input type="hidden" name="queue" value=(params.get("queue"));
@@ -102,7 +102,7 @@ fn form(params: &Params) -> Markup {
     }
 }
 
-fn matches(filter: &Params, scan: &ScanView, warning: &str, access: Access) -> Markup {
+fn matches(filter: &Params, scan: &ScanView, warning: &str, access: Access) -> Html {
     let Some(matched) = scan.matched else {
         return html! {
             div .card.toolbar data-busy {
@@ -139,7 +139,7 @@ fn matches(filter: &Params, scan: &ScanView, warning: &str, access: Access) -> M
     }
 }
 
-fn pages(filter: &Params, scan: &ScanView, matched: u64) -> Markup {
+fn pages(filter: &Params, scan: &ScanView, matched: u64) -> Html {
     html! {
         div .actions {
             @if scan.skipped > 0 { a .button href=(page_url(filter, scan, "")) { "First page" } }
@@ -159,7 +159,7 @@ fn page_url(filter: &Params, scan: &ScanView, from: &str) -> String {
 }
 
 /// Renders the groups, each with a link that reads only its jobs.
-fn summary(filter: &Params, scan: &ScanView) -> Markup {
+fn summary(filter: &Params, scan: &ScanView) -> Html {
     let row = |group: &DelayedGroup| {
         let like = group.like.as_deref().unwrap_or_default();
         let narrowed =
@@ -168,7 +168,7 @@ fn summary(filter: &Params, scan: &ScanView) -> Markup {
         let cells = [
             html! { a href=(url) { (group.job_type) } },
             badge("", &capitalize(group.kind)),
-            if like.is_empty() { muted("–") } else { like.replace('⋯', "…").render() },
+            if like.is_empty() { muted("–") } else { like.replace('⋯', "…").to_html() },
             number(Some(group.jobs)),
             group.first_failed_ms.map_or_else(|| muted("–"), time),
             group.next_due_ms.map_or_else(unknown, time),
@@ -188,7 +188,7 @@ fn change_all(
     (kind, jobs): (DelayKind, u64),
     warning: &str,
     access: Access,
-) -> Markup {
+) -> Html {
     let jobs = format!("{} {}", count(jobs), kind.noun(jobs));
     if access != Access::Write {
         return badge("", &jobs);
@@ -211,7 +211,7 @@ fn conditions(filter: &Params) -> String {
 }
 
 /// Renders a button. `lines` describe the jobs in its dialog.
-fn remove(params: &Params, label: &str, jobs: &str, lines: &str) -> Markup {
+fn remove(params: &Params, label: &str, jobs: &str, lines: &str) -> Html {
     Action {
         route: "delayed/rm",
         params,
@@ -220,7 +220,7 @@ fn remove(params: &Params, label: &str, jobs: &str, lines: &str) -> Markup {
         effect: &format!("{lines}A removed job counts as cancelled, so its group fails, if it has one. This can't be undone."),
         fields: "",
     }
-    .render()
+    .to_html()
 }
 
 fn effect(kind: &str) -> &'static str {
@@ -233,7 +233,7 @@ fn effect(kind: &str) -> &'static str {
     }
 }
 
-fn row(params: &Params, job: &Entry, warning: &str, access: Access) -> [Markup; 6] {
+fn row(params: &Params, job: &Entry, warning: &str, access: Access) -> [Html; 6] {
     let payload = format!("Payload: {}\n", job.preview);
     let run = Action {
         route: "delayed/run",
@@ -260,7 +260,7 @@ fn row(params: &Params, job: &Entry, warning: &str, access: Access) -> [Markup; 
     ]
 }
 
-fn operation(queue: &Params, run: &Run, access: Access) -> Markup {
+fn operation(queue: &Params, run: &Run, access: Access) -> Html {
     let done = run.released + run.removed;
     let amount = format!("{} of {}", count(done), counted(run.selected, "job"));
     let (activity, result, effect) = match run.effect {

@@ -1,6 +1,6 @@
 //! The page of the newest groups, and the page of one group.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_core::{
     outbox::FollowUpStatus,
     status::{GroupState, GroupStatus, JobState},
@@ -16,7 +16,7 @@ use crate::{
 
 const COLUMNS: [&str; 7] = ["Group", "State", "Completed", ">Running", ">Retrying", ">Dead", ">Created"];
 
-pub(super) fn render(groups: &[GroupStatus]) -> Markup {
+pub(super) fn render(groups: &[GroupStatus]) -> Html {
     html! {
         h1 { "Groups" }
         div #newest {
@@ -32,7 +32,7 @@ pub(super) fn render(groups: &[GroupStatus]) -> Markup {
     }
 }
 
-pub(super) fn render_one(group: &GroupStatus, follow_ups: &[FollowUpStatus]) -> Markup {
+pub(super) fn render_one(group: &GroupStatus, follow_ups: &[FollowUpStatus]) -> Html {
     let counts = [
         (JobState::Waiting, group.waiting),
         (JobState::Running, group.running),
@@ -66,7 +66,7 @@ pub(super) fn render_one(group: &GroupStatus, follow_ups: &[FollowUpStatus]) -> 
     }
 }
 
-fn follow_up(job: &FollowUpStatus) -> [Markup; 3] {
+fn follow_up(job: &FollowUpStatus) -> [Html; 3] {
     let state = match job.state {
         Some(state) => job_state(state),
         None if job.is_open => html! {
@@ -84,11 +84,11 @@ fn follow_up(job: &FollowUpStatus) -> [Markup; 3] {
 }
 
 /// Renders a link to a group, with its state and its bar.
-pub(super) fn render_link(group: &GroupStatus) -> Markup {
+pub(super) fn render_link(group: &GroupStatus) -> Html {
     html! { (link(group)) " " (state(group)) (bar(group)) }
 }
 
-fn row(group: &GroupStatus) -> [Markup; 7] {
+fn row(group: &GroupStatus) -> [Html; 7] {
     [
         html! { strong { (link(group)) } small { (group.id) } },
         state(group),
@@ -100,27 +100,27 @@ fn row(group: &GroupStatus) -> [Markup; 7] {
     ]
 }
 
-fn link(group: &GroupStatus) -> Markup {
+fn link(group: &GroupStatus) -> Html {
     html! { a href=(format!("groups?id={}", group.id)) { (name(group)) } }
 }
 
 /// Renders the name. A group without members may have none.
-fn name(group: &GroupStatus) -> Markup {
-    if group.name.trim().is_empty() { "Unnamed".render() } else { group.name.render() }
+fn name(group: &GroupStatus) -> Html {
+    if group.name.trim().is_empty() { "Unnamed".to_html() } else { group.name.to_html() }
 }
 
-fn state(group: &GroupStatus) -> Markup {
+fn state(group: &GroupStatus) -> Html {
     html! {
         (badge(tone(group), &capitalize(group.state.as_str())))
         @if group.has_open_follow_up { " " (badge("warn", "Follow-up not finished")) }
     }
 }
 
-fn bar(group: &GroupStatus) -> Markup {
+fn bar(group: &GroupStatus) -> Html {
     progress_bar(tone(group), group.completed())
 }
 
-fn actions(group: &GroupStatus) -> Markup {
+fn actions(group: &GroupStatus) -> Html {
     html! {
         div .actions {
             @if group.dead > 0 { a .button href=(members_url(group, &[JobState::Dead])) { "Show the dead members" } }
@@ -130,7 +130,7 @@ fn actions(group: &GroupStatus) -> Markup {
 }
 
 /// Renders the number of members in a state as a link to them.
-fn members(group: &GroupStatus, state: JobState, number: u64) -> Markup {
+fn members(group: &GroupStatus, state: JobState, number: u64) -> Html {
     let states = match state {
         JobState::Waiting | JobState::Retrying => &[state, JobState::Overdue, JobState::Held][..],
         JobState::Running => &[state, JobState::Interrupted],

@@ -1,6 +1,6 @@
 //! The page of one job.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_core::{
     backend::now_ms,
     status::{JobState, Status},
@@ -23,7 +23,7 @@ use crate::{
     payload::{PLACEHOLDER, indent},
 };
 
-pub(super) fn render(view: &JobView, access: Access) -> Markup {
+pub(super) fn render(view: &JobView, access: Access) -> Html {
     if let (None, Some(group)) = (&view.status, &view.group) {
         return group_table::render_one(group, &view.follow_ups);
     }
@@ -57,7 +57,7 @@ pub(super) fn render(view: &JobView, access: Access) -> Markup {
 }
 
 /// Renders the reason why the searched text is no id.
-pub(super) fn render_mistake(text: &str, message: &str, has_database: bool) -> Markup {
+pub(super) fn render_mistake(text: &str, message: &str, has_database: bool) -> Html {
     let hint = "To find failed jobs by their payload or error, filter the dead letters of their queue.";
     let content = html! {
         (notice("bad", message))
@@ -68,7 +68,7 @@ pub(super) fn render_mistake(text: &str, message: &str, has_database: bool) -> M
 }
 
 /// Renders the button that cancels a job on the control log `log`.
-pub(super) fn cancel(id: Uuid, job_type: Option<&str>, log: &str) -> Markup {
+pub(super) fn cancel(id: Uuid, job_type: Option<&str>, log: &str) -> Html {
     let effect = match job_type {
         Some(_) => {
             "The job will not start again. A running handler is asked to stop, and stops only if it watches for that."
@@ -83,11 +83,11 @@ pub(super) fn cancel(id: Uuid, job_type: Option<&str>, log: &str) -> Markup {
         effect: &format!("{effect} This can't be undone."),
         fields: "",
     }
-    .render()
+    .to_html()
 }
 
 /// Renders the button that waives a member, if the member keeps its group from succeeding.
-pub(super) fn waive(job: &Status<String>, access: Access) -> Markup {
+pub(super) fn waive(job: &Status<String>, access: Access) -> Html {
     let is_stuck = matches!(job.state, JobState::Dead | JobState::Overdue | JobState::Cancelled);
     let button = Action {
         route: "waive",
@@ -102,7 +102,7 @@ pub(super) fn waive(job: &Status<String>, access: Access) -> Markup {
 }
 
 /// Renders tags as links to their jobs.
-pub(super) fn tag_links(tags: &[String]) -> Markup {
+pub(super) fn tag_links(tags: &[String]) -> Html {
     html! {
         @for (index, tag) in tags.iter().enumerate() {
             @if index > 0 { ", " }
@@ -112,7 +112,7 @@ pub(super) fn tag_links(tags: &[String]) -> Markup {
 }
 
 /// Renders a [state](Whereabouts::state).
-pub(super) fn state(state: &str) -> Markup {
+pub(super) fn state(state: &str) -> Html {
     let (tone, text) = match state {
         "running" | "succeeded" => ("good", state),
         "dead" => ("bad", state),
@@ -124,11 +124,11 @@ pub(super) fn state(state: &str) -> Markup {
     badge(tone, &capitalize(text))
 }
 
-fn title(id: &str) -> Markup {
+fn title(id: &str) -> Html {
     html! { a href="jobs" { "Jobs" } " / " (id) }
 }
 
-fn headline(view: &JobView, access: Access) -> Markup {
+fn headline(view: &JobView, access: Access) -> Html {
     let job = &view.job;
     let stored = view.status.as_ref().filter(|_| view.is_superseded);
     html! {
@@ -164,11 +164,11 @@ fn waits(view: &JobView) -> bool {
     }
 }
 
-pub(super) fn stored_state(status: &Status<String>) -> Markup {
+pub(super) fn stored_state(status: &Status<String>) -> Html {
     job_state(status.state)
 }
 
-fn actions(view: &JobView, access: Access) -> Markup {
+fn actions(view: &JobView, access: Access) -> Html {
     let job = &view.job;
     // A replayed job is stored as dead until it starts.
     let has_ended =
@@ -193,7 +193,7 @@ fn actions(view: &JobView, access: Access) -> Markup {
     }
 }
 
-fn facts(view: &JobView) -> Markup {
+fn facts(view: &JobView) -> Html {
     let status = view.status.as_ref();
     // The facts of a superseded search are outdated.
     let none = Whereabouts::default();
@@ -203,23 +203,23 @@ fn facts(view: &JobView) -> Markup {
     let reason = status.and_then(|status| status.wait_reason.as_ref()).filter(|_| awaited.is_none());
     let facts = [
         ("Stored state", status.filter(|_| !view.is_superseded).map(stored_state)),
-        ("Job type", job.job_type.as_ref().or(status.map(|status| &status.job_type)).map(Render::render)),
-        ("Queue", job.queue.as_ref().or(status.map(|status| &status.queue)).map(Render::render)),
+        ("Job type", job.job_type.as_ref().or(status.map(|status| &status.job_type)).map(ToHtml::to_html)),
+        ("Queue", job.queue.as_ref().or(status.map(|status| &status.queue)).map(ToHtml::to_html)),
         ("Tags", status.filter(|status| !status.tags.is_empty()).map(|status| tag_links(&status.tags))),
-        ("Order key", job.key.as_ref().map(Render::render)),
-        ("Attempt", attempt.as_ref().map(Render::render)),
-        ("Starts", status.map(|status| status.runs.render())),
+        ("Order key", job.key.as_ref().map(ToHtml::to_html)),
+        ("Attempt", attempt.as_ref().map(ToHtml::to_html)),
+        ("Starts", status.map(|status| status.runs.to_html())),
         ("Worker", job.worker.as_ref().map(|worker| html! { a href="workers" { (worker) } })),
         ("Enqueued", status.and_then(|status| status.enqueued_at_ms).map(time)),
         ("Latest start", status.and_then(|status| status.started_at_ms).map(time)),
         ("Since", job.since_ms.map(time)),
         ("Last change", status.map(|status| time(status.updated_at_ms))),
-        ("Waits for the signal", awaited.map(Render::render)),
+        ("Waits for the signal", awaited.map(ToHtml::to_html)),
         (
             if awaited.is_some() { "Deadline" } else { "Due" },
             job.due_ms.or(status.and_then(|status| status.due_at_ms)).map(time),
         ),
-        ("Deferred because", reason.map(Render::render)),
+        ("Deferred because", reason.map(ToHtml::to_html)),
         ("Cancelled", job.cancelled_ms.map(time)),
     ];
     html! { @for (name, value) in facts { @if let Some(value) = value { dt { (name) } dd { (value) } } } }

@@ -1,6 +1,6 @@
 //! The list of tracked jobs, with its filter.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_core::{
     outbox::StateCounts,
     status::{JobState, Status},
@@ -38,7 +38,7 @@ pub(super) fn render(
     counts: &Loaded<Option<StateCounts>>,
     overview: Option<&Overview>,
     access: Access,
-) -> Markup {
+) -> Html {
     html! {
         section #tracked {
             h2 { "Tracked jobs" }
@@ -59,7 +59,7 @@ pub(super) fn render(
 }
 
 /// Renders the number of all jobs in each state as a link, or the way to get these numbers.
-fn states(view: &Dated<Option<StateCounts>>) -> Markup {
+fn states(view: &Dated<Option<StateCounts>>) -> Html {
     let Some(counts) = &**view else {
         return html! { small { code { "queuey outbox migrate --state-index" } " adds the number of jobs in each state." } };
     };
@@ -71,7 +71,7 @@ fn states(view: &Dated<Option<StateCounts>>) -> Markup {
     }
 }
 
-fn form(params: &Params) -> Markup {
+fn form(params: &Params) -> Html {
     let states =
         Vec::from_iter(params.0.iter().filter(|(name, _)| name == "state").map(|(_, state)| &**state));
     html! {
@@ -100,7 +100,7 @@ fn form(params: &Params) -> Markup {
     }
 }
 
-fn page(params: &Params, list: &JobList, overview: Option<&Overview>, access: Access) -> Markup {
+fn page(params: &Params, list: &JobList, overview: Option<&Overview>, access: Access) -> Html {
     let rows =
         list.jobs.iter().map(|job| (format!("{} {}", job.id, job.job_type), row(job, overview, access)));
     html! {
@@ -127,7 +127,7 @@ fn page(params: &Params, list: &JobList, overview: Option<&Overview>, access: Ac
     }
 }
 
-fn row(job: &Status<String>, overview: Option<&Overview>, access: Access) -> [Markup; 6] {
+fn row(job: &Status<String>, overview: Option<&Overview>, access: Access) -> [Html; 6] {
     let log = overview.and_then(|view| view.own_log(&job.queue));
     let log = log.filter(|_| access == Access::Write && !job.state.is_final());
     let dead_letter = Params::of_queue(&job.queue).with("id", &job.id.to_string());
@@ -146,7 +146,7 @@ fn row(job: &Status<String>, overview: Option<&Overview>, access: Access) -> [Ma
                 small { (reason) }
             }
         },
-        job.errors.last().map_or_else(|| muted("–"), |error| error.message.render()),
+        job.errors.last().map_or_else(|| muted("–"), |error| error.message.to_html()),
         html! { (job.due_at_ms.map_or_else(|| muted("–"), time)) @if job.awaited_signal.is_some() { small { "deadline" } } },
         job.enqueued_at_ms.map_or_else(|| muted("–"), time),
         html! {

@@ -1,6 +1,6 @@
 //! The page of running jobs, with the chart of each queue.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_core::backend::now_ms;
 use queuey_ops::Sighting;
 
@@ -14,7 +14,7 @@ use crate::{access::Access, cache::Dated, format::duration, jobs::Activity};
 const COLUMNS: [&str; 6] = ["Job", "Queue", ">Attempt", ">Runs for", "Worker", ">"];
 
 /// Renders the page, with the list of `tracked` jobs at its top.
-pub(super) fn render(view: &Dated<Activity>, tracked: &Markup, access: Access) -> Markup {
+pub(super) fn render(view: &Dated<Activity>, tracked: &Html, access: Access) -> Html {
     let rows =
         view.running.iter().map(|seen| (format!("{} {}", seen.worker, seen.job.id), row(seen, access)));
     html! {
@@ -40,7 +40,7 @@ pub(super) fn render(view: &Dated<Activity>, tracked: &Markup, access: Access) -
     }
 }
 
-fn row(Sighting { job, worker, host, log, .. }: &Sighting, access: Access) -> [Markup; 6] {
+fn row(Sighting { job, worker, host, log, .. }: &Sighting, access: Access) -> [Html; 6] {
     [
         html! {
             strong { (job.job_type) } " "
@@ -49,8 +49,8 @@ fn row(Sighting { job, worker, host, log, .. }: &Sighting, access: Access) -> [M
             @if let Some(error) = job.errors.last() { small { "Attempt " (error.attempt) " failed: " (error.message) } }
         },
         html! { (job.queue) @if let Some(key) = &job.key { small { "key " (key) } } },
-        job.attempt.render(),
-        job.since_ms.map_or_else(unknown, |at| duration(now_ms().saturating_sub(at)).render()),
+        job.attempt.to_html(),
+        job.since_ms.map_or_else(unknown, |at| duration(now_ms().saturating_sub(at)).to_html()),
         html! { (worker) small { (host) } },
         html! { @if access == Access::Write && !job.is_cancelled { (cancel(job.id, Some(&job.job_type), log)) } },
     ]

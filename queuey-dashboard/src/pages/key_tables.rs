@@ -1,6 +1,6 @@
 //! The keys for which jobs wait: those of a concurrency, and the paused keys.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_core::backend::now_ms;
 
 use super::widgets::{Action, badge, delayed_url, job_link, muted, number, table, time};
@@ -19,7 +19,7 @@ const PAUSE_COLUMNS: [&str; 6] = ["Key", "Job type", "Reason", ">Paused", ">Resu
 /// Maximum number of the paused keys of each kind on the page.
 const MAX_PAUSES: usize = 50;
 
-pub(super) fn limits(keys: &[Limit], access: Access) -> Markup {
+pub(super) fn limits(keys: &[Limit], access: Access) -> Html {
     html! {
         (table(LIMIT_COLUMNS, keys.iter().map(|key| (key.name.clone(), limit(key, access)))))
         small { "A cancelled job counts as held until it is among the next jobs of its key." }
@@ -27,7 +27,7 @@ pub(super) fn limits(keys: &[Limit], access: Access) -> Markup {
 }
 
 /// Renders the key of one held job.
-pub(super) fn held_by(key: &Limit, access: Access) -> Markup {
+pub(super) fn held_by(key: &Limit, access: Access) -> Html {
     let [name, group, _, _, running, blockers, limit, change] = limit(key, access);
     let columns = ["Key", "Job or group", ">Running", "Blocked by", ">Limit", ">"];
     let row = (key.name.clone(), [name, group, running, blockers, limit, change]);
@@ -35,7 +35,7 @@ pub(super) fn held_by(key: &Limit, access: Access) -> Markup {
 }
 
 /// Renders the pauses that workers report, and those of the `limits`.
-pub(super) fn pauses(keys: &[RatePause], limits: &[Limit], access: Access) -> Markup {
+pub(super) fn pauses(keys: &[RatePause], limits: &[Limit], access: Access) -> Html {
     let reported = keys.iter().take(MAX_PAUSES).map(|key| (key.name.clone(), pause(key, access)));
     let stored =
         limits.iter().take(MAX_PAUSES).filter_map(|key| Some((key.name.clone(), stored_pause(key, access)?)));
@@ -50,7 +50,7 @@ pub(super) fn pauses(keys: &[RatePause], limits: &[Limit], access: Access) -> Ma
     }
 }
 
-fn limit(key: &Limit, access: Access) -> [Markup; 8] {
+fn limit(key: &Limit, access: Access) -> [Html; 8] {
     let change = Action {
         route: "outbox/limit",
         params: &key.params,
@@ -63,7 +63,7 @@ fn limit(key: &Limit, access: Access) -> [Markup; 8] {
         scoped_name(key),
         html! { (key.group) small { (key.set) } },
         number(Some(key.held)),
-        key.waited_ms.map_or_else(|| muted("–"), |ms| duration(ms).render()),
+        key.waited_ms.map_or_else(|| muted("–"), |ms| duration(ms).to_html()),
         html! {
             (number(Some(key.running)))
             @if key.interrupted > 0 { small .failed { "+ " (count(key.interrupted)) " interrupted" } }
@@ -96,12 +96,12 @@ fn limit(key: &Limit, access: Access) -> [Markup; 8] {
 }
 
 /// Returns `None` for a key without a pause.
-fn stored_pause(key: &Limit, access: Access) -> Option<[Markup; 6]> {
+fn stored_pause(key: &Limit, access: Access) -> Option<[Html; 6]> {
     let pause = key.pause.as_ref()?;
     Some([
         scoped_name(key),
         html! { a href="outbox" { (key.group) } small { (key.set) } },
-        pause.reason.render(),
+        pause.reason.to_html(),
         html! {
             (counted(key.held, "held job"))
             @if let Some(waited_ms) = key.waited_ms { small { "jobs have waited " (duration(waited_ms)) } }
@@ -111,7 +111,7 @@ fn stored_pause(key: &Limit, access: Access) -> Option<[Markup; 6]> {
     ])
 }
 
-fn resume_limit(key: &Limit) -> Markup {
+fn resume_limit(key: &Limit) -> Html {
     Action {
         route: "outbox/resume",
         params: &key.resume_params,
@@ -123,14 +123,14 @@ fn resume_limit(key: &Limit) -> Markup {
         },
         fields: "",
     }
-    .render()
+    .to_html()
 }
 
-fn scoped_name(key: &Limit) -> Markup {
+fn scoped_name(key: &Limit) -> Html {
     html! { strong { (name_of(&key.key)) } @if !key.scope.is_empty() { small { "scope " (key.scope) } } }
 }
 
-fn pause(key: &RatePause, access: Access) -> [Markup; 6] {
+fn pause(key: &RatePause, access: Access) -> [Html; 6] {
     let resume = Action {
         route: "rate-keys/resume",
         params: &Params::of_queue(&key.queue).with("name", &key.name).showing(&key.shown_state()),
@@ -143,7 +143,7 @@ fn pause(key: &RatePause, access: Access) -> [Markup; 6] {
     [
         html! { strong { @if key.job_type.is_empty() { "unknown" } @else { (name_of(&key.key)) } } },
         html! { a href=(delayed_url(&deferred)) { (key.job_type) } small { (key.queue) } },
-        key.reason.render(),
+        key.reason.to_html(),
         html! { (time(key.since_ms)) @if let Some(wait_ms) = key.wait_ms { small { "jobs have waited " (duration(wait_ms)) } } },
         html! {
             @if key.pause.is_breaker {

@@ -6,7 +6,7 @@ use axum::{
     http::StatusCode,
     response::{self, IntoResponse, Response},
 };
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use queuey_core::Concurrency;
 
 use super::{
@@ -16,7 +16,7 @@ use super::{
 use crate::{access::Access, failure::Result, format::is_invisible, state::Shared};
 
 /// Renders the page at `path` with its content, or with the failure in the banner.
-pub(super) fn respond(shared: &Arc<Shared>, path: &str, access: Access, content: Result<Markup>) -> Response {
+pub(super) fn respond(shared: &Arc<Shared>, path: &str, access: Access, content: Result<Html>) -> Response {
     let title = PAGES.iter().find(|(own, _)| *own == path).map_or("", |(_, title)| title);
     let broker = shared.broker.backend.broker_name().unwrap_or_default();
     let page = html! {
@@ -58,7 +58,7 @@ fn escape_invisible(page: &str) -> String {
     escaped
 }
 
-fn header(shared: &Arc<Shared>, path: &str, access: Access) -> Markup {
+fn header(shared: &Arc<Shared>, path: &str, access: Access) -> Html {
     html! {
         header {
             span .brand { img src="icon.svg" alt=""; "queuey" }
@@ -73,7 +73,7 @@ fn header(shared: &Arc<Shared>, path: &str, access: Access) -> Markup {
     }
 }
 
-fn dialog(broker: &str) -> Markup {
+fn dialog(broker: &str) -> Html {
     let select = |name: &str, options: [(&str, &str); 4]| {
         html! { select name=(name) { @for (value, label) in options { option value=(value) { (label) } } } }
     };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{Extension, Router, http::Uri, response::Response, routing::get};
-use maud::{Markup, html};
+use maud::{Html, html};
 use queuey_core::backend::now_ms;
 
 mod widgets;
@@ -58,7 +58,7 @@ async fn queues(app: App, Extension(access): Extension<Access>, uri: Uri) -> Res
     respond(&app, "queues", access, content)
 }
 
-async fn one_queue(app: &App, name: &str, access: Access) -> Result<Markup> {
+async fn one_queue(app: &App, name: &str, access: Access) -> Result<Html> {
     let overview = app.overview().await?;
     let queue = overview.queue(name)?;
     let (activity, backlog) = tokio::join!(app.activity(), app.backlog(queue));
@@ -91,7 +91,7 @@ async fn jobs(app: App, Extension(access): Extension<Access>, uri: Uri) -> Respo
 }
 
 /// Renders the tracked jobs. Without a filter, the list is short, and the running jobs follow it.
-async fn all_jobs(app: &App, params: &Params, access: Access) -> Result<Markup> {
+async fn all_jobs(app: &App, params: &Params, access: Access) -> Result<Html> {
     let Ok(outbox) = app.outbox() else {
         let hint = html! { p .muted { "With a database, this page also lists the jobs that are " code { "tracked" } "." } };
         return app

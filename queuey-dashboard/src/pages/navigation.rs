@@ -1,6 +1,6 @@
 //! The links to all pages. Each has the count of its trouble, so that trouble shows on every page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{
     format::{count, counted},
@@ -31,7 +31,7 @@ struct Mark {
     meaning: String,
 }
 
-pub(super) fn render(current: &str, has_database: bool, views: &Glance) -> Markup {
+pub(super) fn render(current: &str, has_database: bool, views: &Glance) -> Html {
     let pages = PAGES.into_iter().filter(|(path, _)| has_database || !matches!(*path, "groups" | "outbox"));
     html! {
         nav {

@@ -1,6 +1,6 @@
 //! The page of the outbox and the unique keys.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::{
     key_tables,
@@ -21,7 +21,7 @@ const ASLEEP_COLUMNS: [&str; 4] = ["Job", "Queue", "Signal", ">Deadline"];
 const KEY_COLUMNS: [&str; 5] = ["Key", "Job", "Held", ">Expires in", ">"];
 
 /// Renders the page. `search` is the text of the key that the view has selected, or is empty.
-pub(super) fn render(view: &Dated<OutboxView>, search: &str, access: Access) -> Markup {
+pub(super) fn render(view: &Dated<OutboxView>, search: &str, access: Access) -> Html {
     let queues = match &view.queues[..] {
         [] => empty("No rows", "The relays have published every job."),
         all => table(
@@ -71,11 +71,11 @@ pub(super) fn render(view: &Dated<OutboxView>, search: &str, access: Access) -> 
     }
 }
 
-fn limit_notice(listed: usize, advice: &str) -> Markup {
+fn limit_notice(listed: usize, advice: &str) -> Html {
     html! { @if listed == MAX_LISTED as usize { (notice("warn", &format!("The list ends after {MAX_LISTED}. {advice}"))) } }
 }
 
-fn counts(rows: &Counts) -> [Markup; 9] {
+fn counts(rows: &Counts) -> [Html; 9] {
     let alarming = |rows| if rows == 0 { muted("0") } else { badge("bad", &count(rows)) };
     [
         in_scope(Some(&*rows.queue).filter(|queue| !queue.is_empty()), &rows.scope),
@@ -85,16 +85,16 @@ fn counts(rows: &Counts) -> [Markup; 9] {
         number(Some(rows.held)),
         number(Some(rows.asleep)),
         alarming(rows.set_aside),
-        if rows.waiting == 0 { muted("–") } else { duration(rows.lag_ms).render() },
-        rows.error.as_deref().unwrap_or_default().render(),
+        if rows.waiting == 0 { muted("–") } else { duration(rows.lag_ms).to_html() },
+        rows.error.as_deref().unwrap_or_default().to_html(),
     ]
 }
 
-fn set_aside(row: &Row, access: Access) -> [Markup; 5] {
+fn set_aside(row: &Row, access: Access) -> [Html; 5] {
     let id = row.row.to_string();
     let params = &Params::default().with("row", &id);
     let button = |route, label, question: &str, effect| {
-        Action { route, params, label, question, effect, fields: "" }.render()
+        Action { route, params, label, question, effect, fields: "" }.to_html()
     };
     let put_back = button(
         "outbox/put-back",
@@ -105,25 +105,25 @@ fn set_aside(row: &Row, access: Access) -> [Markup; 5] {
     let effect = "Its job never runs, and can't be restored.";
     let delete = button("outbox/delete", "Delete", &format!("Delete row {id}?"), effect);
     [
-        id.render(),
+        id.to_html(),
         in_scope(row.queue.as_deref(), &row.scope),
         job(row.job_type.as_deref(), row.id.as_deref()),
-        row.error.as_deref().unwrap_or_default().render(),
+        row.error.as_deref().unwrap_or_default().to_html(),
         html! { @if access == Access::Write { (put_back) " " (delete) } },
     ]
 }
 
-fn sleeping(SleepingRow { row, awaited_signal, deadline_ms }: &SleepingRow) -> [Markup; 4] {
+fn sleeping(SleepingRow { row, awaited_signal, deadline_ms }: &SleepingRow) -> [Html; 4] {
     let id = row.id.as_deref().and_then(|id| id.parse().ok());
     [
-        html! { (row.job_type.as_ref().map_or_else(unknown, Render::render)) @if let Some(id) = id { small { (job_link(id)) } } },
+        html! { (row.job_type.as_ref().map_or_else(unknown, ToHtml::to_html)) @if let Some(id) = id { small { (job_link(id)) } } },
         in_scope(row.queue.as_deref(), &row.scope),
-        awaited_signal.as_ref().map_or_else(unknown, Render::render),
+        awaited_signal.as_ref().map_or_else(unknown, ToHtml::to_html),
         deadline_ms.map_or_else(unknown, time),
     ]
 }
 
-fn held_key(key: &Key, access: Access) -> [Markup; 5] {
+fn held_key(key: &Key, access: Access) -> [Html; 5] {
     let release = Action {
         route: "outbox/release",
         params: &Params::default().with("name", &key.name).with("id", &key.id),
@@ -135,19 +135,19 @@ fn held_key(key: &Key, access: Access) -> [Markup; 5] {
     [
         in_scope(key.key.as_deref(), &key.scope),
         job(key.job_type.as_deref(), Some(&key.id)),
-        key.mode.map_or_else(unknown, |mode| mode.replace('_', " ").render()),
-        duration(key.expires_in_ms).render(),
+        key.mode.map_or_else(unknown, |mode| mode.replace('_', " ").to_html()),
+        duration(key.expires_in_ms).to_html(),
         html! { @if access == Access::Write { (release) } },
     ]
 }
 
-fn in_scope(name: Option<&str>, scope: &str) -> Markup {
+fn in_scope(name: Option<&str>, scope: &str) -> Html {
     html! {
         @if let Some(name) = name { strong { (name) } } @else { (unknown()) }
         @if !scope.is_empty() { small { "scope " (scope) } }
     }
 }
 
-fn job(job_type: Option<&str>, id: Option<&str>) -> Markup {
-    html! { (job_type.map_or_else(unknown, Render::render)) small { (id.unwrap_or_default()) } }
+fn job(job_type: Option<&str>, id: Option<&str>) -> Html {
+    html! { (job_type.map_or_else(unknown, ToHtml::to_html)) small { (id.unwrap_or_default()) } }
 }

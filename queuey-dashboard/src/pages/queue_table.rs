@@ -1,6 +1,6 @@
 //! The pages of all queues and of one queue, and the list of queues with dead letters.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_core::backend::now_ms;
 use queuey_ops::survey::Figures;
 
@@ -35,7 +35,7 @@ const COLUMNS: [&str; 10] = [
 /// The meaning of the broker's rate of acknowledgements.
 const TAKEN: &str = "Jobs that workers have taken from the queue. Those that retry or wait return to it.";
 
-pub(super) fn render(view: &Dated<Overview>, access: Access) -> Markup {
+pub(super) fn render(view: &Dated<Overview>, access: Access) -> Html {
     html! {
         (heading("Queues", &sources(view), &view.missing))
         @if view.queues.is_empty() {
@@ -48,7 +48,7 @@ pub(super) fn render(view: &Dated<Overview>, access: Access) -> Markup {
     }
 }
 
-pub(super) fn render_one(view: &Dated<Overview>, queue: &Queue, chart: &Markup, access: Access) -> Markup {
+pub(super) fn render_one(view: &Dated<Overview>, queue: &Queue, chart: &Html, access: Access) -> Html {
     html! {
         (heading(&queue.name, &sources(view), &[queue.types_missing.as_slice(), &view.missing].concat()))
         (chart)
@@ -58,7 +58,7 @@ pub(super) fn render_one(view: &Dated<Overview>, queue: &Queue, chart: &Markup, 
 }
 
 /// Renders the queues with their dead letters, below the running and unfinished `operations`.
-pub(super) fn render_dead(view: &Dated<Overview>, operations: &Markup) -> Markup {
+pub(super) fn render_dead(view: &Dated<Overview>, operations: &Html) -> Html {
     let mut queues: Vec<_> = view.queues.iter().collect();
     queues.sort_by_key(|queue| std::cmp::Reverse(queue.dead));
     let rows = queues.into_iter().map(|queue| {
@@ -78,7 +78,7 @@ pub(super) fn sources(view: &Dated<Overview>) -> [(&'static str, Option<u64>); 2
     [("Broker", Some(view.read_ms)), ("Database", view.outbox_read_ms)]
 }
 
-pub(super) fn no_queues(view: &Overview) -> Markup {
+pub(super) fn no_queues(view: &Overview) -> Html {
     match view.is_complete {
         true => empty("No queues", "A queue appears here once a worker or a producer has started."),
         false => empty(
@@ -89,7 +89,7 @@ pub(super) fn no_queues(view: &Overview) -> Markup {
 }
 
 /// Renders the sums, as lower bounds unless the view `has_all` queues and their figures.
-fn totals(queues: &[Queue], has_all: bool) -> Markup {
+fn totals(queues: &[Queue], has_all: bool) -> Html {
     let total = |label: &str, hint: &str, figure: fn(&Queue) -> Option<u64>, in_outbox: u64| {
         let mut parts = Vec::from_iter(queues.iter().filter_map(figure));
         let has_gap = !has_all || parts.len() < queues.len();
@@ -124,7 +124,7 @@ fn totals(queues: &[Queue], has_all: bool) -> Markup {
     }
 }
 
-fn row(queue: &Queue, access: Access) -> [Markup; 10] {
+fn row(queue: &Queue, access: Access) -> [Html; 10] {
     let figures = &queue.figures;
     let rows = queue.outbox.unwrap_or_default();
     let rates = figures.in_per_s.last().zip(figures.out_per_s.last()).map(|(incoming, outgoing)| {
@@ -163,20 +163,20 @@ fn row(queue: &Queue, access: Access) -> [Markup; 10] {
     ]
 }
 
-fn in_outbox(jobs: u64, label: &str) -> Markup {
+fn in_outbox(jobs: u64, label: &str) -> Html {
     html! { @if jobs > 0 { small { a href="outbox" { "+ " (count(jobs)) " " (label) } } } }
 }
 
-fn of_them_in_outbox(jobs: u64) -> Markup {
+fn of_them_in_outbox(jobs: u64) -> Html {
     html! { @if jobs > 0 { small { a href="outbox" { (count(jobs)) " of them in the outbox" } } } }
 }
 
-pub(super) fn all_delayed(queue: &Queue) -> Markup {
+pub(super) fn all_delayed(queue: &Queue) -> Html {
     let all = queue.all_delayed();
     html! { @if all.is_some() && queue.figures.delayed.is_none() { "≥ " } (number(all)) }
 }
 
-fn state(queue: &Queue) -> Markup {
+fn state(queue: &Queue) -> Html {
     let all = queue.workers.unwrap_or(0) + queue.silent_workers;
     html! {
         @if let Some(pause) = &queue.paused {
@@ -211,7 +211,7 @@ fn state(queue: &Queue) -> Markup {
     }
 }
 
-fn workers(queue: &Queue) -> Markup {
+fn workers(queue: &Queue) -> Html {
     html! {
         (number(queue.workers))
         @if queue.silent_workers > 0 { small .failed { "+ " (count(queue.silent_workers)) " silent" } }
@@ -219,7 +219,7 @@ fn workers(queue: &Queue) -> Markup {
 }
 
 /// Lists one kind of a queue's parts, if it has any.
-fn parts(key: &str, noun: &str, all: &[(String, Figures)]) -> Markup {
+fn parts(key: &str, noun: &str, all: &[(String, Figures)]) -> Html {
     html! {
         @if !all.is_empty() {
             details .more data-key=(key) {
@@ -232,21 +232,21 @@ fn parts(key: &str, noun: &str, all: &[(String, Figures)]) -> Markup {
     }
 }
 
-fn dead_count(queue: &Queue) -> Markup {
+fn dead_count(queue: &Queue) -> Html {
     let Some(dead @ 1..) = queue.dead else { return number(queue.dead) };
     html! {
         a .badge.bad href=(dead_url(&Params::of_queue(&queue.name))) title="Show the dead letters" { (count(dead)) }
     }
 }
 
-fn oldest(queue: &Queue) -> Markup {
+fn oldest(queue: &Queue) -> Html {
     if let Some(wait_ms) = queue.breaker_wait_ms().filter(|wait_ms| Some(*wait_ms) > queue.figures.oldest_ms)
     {
         return html! { (duration(wait_ms)) small { "behind a breaker" } };
     }
     match (queue.figures.oldest_ms, queue.last_started_age_ms) {
         _ if queue.figures.ready == Some(0) && queue.blocked.is_none() => muted("–"),
-        (Some(age), _) => duration(age).render(),
+        (Some(age), _) => duration(age).to_html(),
         (None, Some(age)) if queue.paused_workers == 0 && queue.stall.is_none() => {
             html! { span title="The age of the job that started last. A job with a lower priority can be older." { "up to " (duration(age)) } }
         }
@@ -256,7 +256,7 @@ fn oldest(queue: &Queue) -> Markup {
     }
 }
 
-fn graph(figures: &Figures) -> Markup {
+fn graph(figures: &Figures) -> Html {
     let Some(peak) = figures.in_per_s.iter().chain(&figures.out_per_s).copied().reduce(f64::max) else {
         return unknown();
     };
@@ -276,7 +276,7 @@ fn graph(figures: &Figures) -> Markup {
     }
 }
 
-fn pause_or_resume(queue: &Queue) -> Markup {
+fn pause_or_resume(queue: &Queue) -> Html {
     let (route, label, effect) = match &queue.paused {
         Some(pause) => {
             let pause = pause.told(now_ms());
@@ -290,5 +290,5 @@ fn pause_or_resume(queue: &Queue) -> Markup {
     };
     let params = &Params::of_queue(&queue.name).showing(&queue.paused);
     let question = &format!("{label} {}?", queue.name);
-    Action { route, params, label, question, effect: &effect, fields: route }.render()
+    Action { route, params, label, question, effect: &effect, fields: route }.to_html()
 }

@@ -1,6 +1,6 @@
 //! The page of all schedules.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_ops::survey::MAX_MISSED;
 
 use super::{
@@ -18,7 +18,7 @@ use crate::{
 const COLUMNS: [&str; 8] =
     ["Schedule", "Runs", "Last scheduled run", "Outcome", "Next run", ">Missed", "Enqueued by", ">"];
 
-pub(super) fn render(view: &Dated<Schedules>, access: Access) -> Markup {
+pub(super) fn render(view: &Dated<Schedules>, access: Access) -> Html {
     let content = if view.schedules.is_empty() {
         let hint = "A job with `cron` or `every` appears here once its worker has started.";
         none_or_unknown("schedules", hint, &view.missing)
@@ -30,7 +30,7 @@ pub(super) fn render(view: &Dated<Schedules>, access: Access) -> Markup {
     html! { (heading("Schedules", &[("Broker", Some(view.read_ms))], &view.missing)) (content) }
 }
 
-fn row(schedule: &Schedule, access: Access) -> [Markup; 8] {
+fn row(schedule: &Schedule, access: Access) -> [Html; 8] {
     let run = |at: Option<u64>| {
         at.map_or_else(|| muted("None"), |at| html! { (time(at)) small { (timestamp(at)) } })
     };
@@ -65,7 +65,7 @@ fn row(schedule: &Schedule, access: Access) -> [Markup; 8] {
     ]
 }
 
-fn run_now(schedule: &Schedule) -> Markup {
+fn run_now(schedule: &Schedule) -> Html {
     let last = schedule.manual_run.as_ref().map(|run| run.id);
     Action {
         route: "schedules/run",
@@ -75,5 +75,5 @@ fn run_now(schedule: &Schedule) -> Markup {
         effect: &format!("The next scheduled run stays.\n{}", pause_warning(schedule.pause.as_deref())),
         fields: "",
     }
-    .render()
+    .to_html()
 }

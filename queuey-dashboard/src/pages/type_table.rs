@@ -1,6 +1,6 @@
 //! The wait and the job types of one queue.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use queuey_ops::TypeFigures;
 
 use super::widgets::{badge, dead_url, delayed_url, empty, muted, notice, number, table, time};
@@ -12,7 +12,7 @@ use crate::{
 
 const COLUMNS: [&str; 7] = ["Job type", ">Running", ">Runs", ">Failed", ">Duration", ">Wait", ">Slot time"];
 
-pub(super) fn render(queue: &Queue) -> Markup {
+pub(super) fn render(queue: &Queue) -> Html {
     let Some(types) = &queue.types else { return html! {} };
     html! {
         div {
@@ -33,7 +33,7 @@ pub(super) fn render(queue: &Queue) -> Markup {
     }
 }
 
-fn row(queue: &str, figures: &TypeFigures) -> [Markup; 7] {
+fn row(queue: &str, figures: &TypeFigures) -> [Html; 7] {
     let jobs = Params::of_queue(queue).with("type", &figures.job_type);
     [
         html! {
@@ -61,7 +61,7 @@ fn row(queue: &str, figures: &TypeFigures) -> [Markup; 7] {
     ]
 }
 
-fn average_and_longest(times_ms: Option<(u64, u64)>) -> Markup {
+fn average_and_longest(times_ms: Option<(u64, u64)>) -> Html {
     let Some((average, longest)) = times_ms else { return muted("–") };
     html! { (precise(average)) small { "up to " (precise(longest)) } }
 }

@@ -1,6 +1,6 @@
 //! The waits of one job for signals.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_core::status::{JobState, Status, WaitOutcome};
 
 use super::widgets::{Action, badge, muted, table, time};
@@ -8,12 +8,12 @@ use crate::{access::Access, outbox::Wait, payload::indent};
 
 const COLUMNS: [&str; 5] = ["Name", "Outcome", "Value", ">Deadline", ">"];
 
-pub(super) fn render(job: &Status<String>, waits: &[Wait], access: Access) -> Markup {
+pub(super) fn render(job: &Status<String>, waits: &[Wait], access: Access) -> Html {
     let rows = waits.iter().enumerate().map(|(index, wait)| (index.to_string(), row(job, wait, access)));
     html! { @if !waits.is_empty() { section #waits { h2 { "Signals" } (table(COLUMNS, rows)) } } }
 }
 
-fn row(job: &Status<String>, wait: &Wait, access: Access) -> [Markup; 5] {
+fn row(job: &Status<String>, wait: &Wait, access: Access) -> [Html; 5] {
     [
         html! { strong { (wait.name) } },
         match wait.outcome {
@@ -30,7 +30,7 @@ fn row(job: &Status<String>, wait: &Wait, access: Access) -> [Markup; 5] {
 }
 
 /// Returns `None` if no signal can count.
-fn send(job: &Status<String>, wait: &Wait) -> Option<Markup> {
+fn send(job: &Status<String>, wait: &Wait) -> Option<Html> {
     let effect = match (job.state, wait.outcome) {
         (JobState::Dead, _) => "The job reads the value after a replay of its dead letter.",
         (state, _) if state.is_final() => return None,
@@ -47,5 +47,5 @@ fn send(job: &Status<String>, wait: &Wait) -> Option<Markup> {
         effect: &format!("{effect} This can't be undone, unless the value doesn't fit the signal's type."),
         fields: "signal",
     };
-    Some(button.render())
+    Some(button.to_html())
 }

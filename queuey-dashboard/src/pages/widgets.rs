@@ -1,6 +1,6 @@
 //! The elements that several pages use.
 
-use maud::{Markup, Render, html};
+use maud::{Html, Output, ToHtml, html};
 use queuey_core::{
     AttemptError,
     backend::now_ms,
@@ -26,12 +26,12 @@ pub(super) struct Action<'a> {
     pub(super) fields: &'static str,
 }
 
-impl Render for Action<'_> {
-    fn render(&self) -> Markup {
-        html! {
+impl ToHtml for Action<'_> {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(html! {
             button data-route=(self.route) data-params=(self.params) data-question=(self.question)
                 data-effect=(self.effect) data-fields=(self.fields) { (self.label) }
-        }
+        });
     }
 }
 
@@ -39,8 +39,8 @@ impl Render for Action<'_> {
 /// which the script recognizes the row after a reload.
 pub(super) fn table<const N: usize>(
     headings: [&str; N],
-    rows: impl IntoIterator<Item = (String, [Markup; N])>,
-) -> Markup {
+    rows: impl IntoIterator<Item = (String, [Html; N])>,
+) -> Html {
     let columns = headings
         .map(|heading| heading.strip_prefix('>').map_or(("", heading), |heading| ("number", heading)));
     html! {
@@ -62,7 +62,7 @@ pub(super) fn table<const N: usize>(
 }
 
 /// Renders a title, the age of each source that was read, and the sentences about missing figures.
-pub(super) fn heading(title: impl Render, sources: &[(&str, Option<u64>)], missing: &[String]) -> Markup {
+pub(super) fn heading(title: impl ToHtml, sources: &[(&str, Option<u64>)], missing: &[String]) -> Html {
     html! {
         h1 { (title) }
         small .ages {
@@ -75,16 +75,16 @@ pub(super) fn heading(title: impl Render, sources: &[(&str, Option<u64>)], missi
     }
 }
 
-pub(super) fn notice(tone: &str, text: &str) -> Markup {
+pub(super) fn notice(tone: &str, text: &str) -> Html {
     html! { p .notice.(tone) { (sentence(text)) } }
 }
 
-pub(super) fn empty(title: &str, hint: &str) -> Markup {
+pub(super) fn empty(title: &str, hint: &str) -> Html {
     html! { div .card.empty { strong { (title) } p { (sentence(hint)) } } }
 }
 
 /// Renders an empty list of `things`, which says "none" only if nothing is `missing`.
-pub(super) fn none_or_unknown(things: &str, hint: &str, missing: &[String]) -> Markup {
+pub(super) fn none_or_unknown(things: &str, hint: &str, missing: &[String]) -> Html {
     match missing {
         [] => empty(&format!("No {things}"), hint),
         _ => empty(
@@ -100,7 +100,7 @@ pub(super) fn pause_warning(pause: Option<&str>) -> String {
 }
 
 /// Capitalizes a message, and renders its parts in backticks as code.
-pub(super) fn sentence(text: &str) -> Markup {
+pub(super) fn sentence(text: &str) -> Html {
     html! {
         @for (index, part) in capitalize(text).split('`').enumerate() {
             @if index % 2 == 0 { (part) } @else { code { (part) } }
@@ -108,11 +108,11 @@ pub(super) fn sentence(text: &str) -> Markup {
     }
 }
 
-pub(super) fn badge(tone: &str, text: &str) -> Markup {
+pub(super) fn badge(tone: &str, text: &str) -> Html {
     html! { span .badge.(tone) { (text) } }
 }
 
-pub(super) fn job_state(state: JobState) -> Markup {
+pub(super) fn job_state(state: JobState) -> Html {
     let tone = match state {
         JobState::Running | JobState::Succeeded => "good",
         JobState::Dead => "bad",
@@ -122,35 +122,35 @@ pub(super) fn job_state(state: JobState) -> Markup {
     badge(tone, &capitalize(state.as_str()))
 }
 
-pub(super) fn muted(text: &str) -> Markup {
+pub(super) fn muted(text: &str) -> Html {
     html! { span .muted { (text) } }
 }
 
-pub(super) fn unknown() -> Markup {
+pub(super) fn unknown() -> Html {
     html! { span .muted title="Unknown" { "?" } }
 }
 
-pub(super) fn number(number: Option<u64>) -> Markup {
+pub(super) fn number(number: Option<u64>) -> Html {
     match number {
         None => unknown(),
         Some(0) => muted("0"),
-        Some(number) => count(number).render(),
+        Some(number) => count(number).to_html(),
     }
 }
 
 /// Renders a time relative to now, with the exact time as its tooltip.
-pub(super) fn time(at_ms: u64) -> Markup {
+pub(super) fn time(at_ms: u64) -> Html {
     let text = describe_time(at_ms, now_ms());
     html! { time datetime=(timestamp(at_ms)) title=(timestamp(at_ms)) { (text) } }
 }
 
 /// Renders the errors of a job's retried attempts, if it has any.
-pub(super) fn attempt_errors(errors: &[AttemptError]) -> Markup {
+pub(super) fn attempt_errors(errors: &[AttemptError]) -> Html {
     error_list("Earlier errors", errors)
 }
 
 /// Renders errors below a title, or nothing if there are none. An error from before any start has the attempt 0.
-pub(super) fn error_list(title: &str, errors: &[AttemptError]) -> Markup {
+pub(super) fn error_list(title: &str, errors: &[AttemptError]) -> Html {
     html! {
         @if !errors.is_empty() {
             h3 { (title) }
@@ -165,7 +165,7 @@ pub(super) fn error_list(title: &str, errors: &[AttemptError]) -> Markup {
 }
 
 /// Renders a progress bar with its figures. An empty `tone` selects the accent colour.
-pub(super) fn progress_bar(tone: &str, progress: Fraction) -> Markup {
+pub(super) fn progress_bar(tone: &str, progress: Fraction) -> Html {
     let percent = progress.percent();
     html! {
         div .bar.(tone) {
@@ -175,7 +175,7 @@ pub(super) fn progress_bar(tone: &str, progress: Fraction) -> Markup {
     }
 }
 
-pub(super) fn job_link(id: Uuid) -> Markup {
+pub(super) fn job_link(id: Uuid) -> Html {
     html! { a href=(job_url(id)) { (id) } }
 }
 

@@ -1,6 +1,6 @@
 //! The page of all workers.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use queuey_core::control::WorkerReport;
 
 use super::widgets::{Action, badge, heading, muted, none_or_unknown, number, table, time, unknown};
@@ -16,7 +16,7 @@ use crate::{
 const COLUMNS: [&str; 7] = ["Worker", "Queues", "Slots in use", ">Longest run", "Version", "Started", ">"];
 const VANISHED_COLUMNS: [&str; 4] = ["Worker", "Queues", ">Running then", ">Last answer"];
 
-pub(super) fn render(overview: &Dated<Overview>, access: Access) -> Markup {
+pub(super) fn render(overview: &Dated<Overview>, access: Access) -> Html {
     let (view, missing) = (&overview.workers, overview.missing_workers());
     html! {
         (heading("Workers", &[("Workers", Some(overview.read_ms))], &missing))
@@ -37,7 +37,7 @@ pub(super) fn render(overview: &Dated<Overview>, access: Access) -> Markup {
     }
 }
 
-fn vanished(worker: &SeenWorker) -> [Markup; 4] {
+fn vanished(worker: &SeenWorker) -> [Html; 4] {
     [
         html! { strong { (worker.id) } " " (badge("bad", "Vanished")) small { (worker.host) ", process " (worker.pid) } },
         html! { @for queue in &worker.queues { div { (queue) } } },
@@ -46,7 +46,7 @@ fn vanished(worker: &SeenWorker) -> [Markup; 4] {
     ]
 }
 
-fn row(Worker { report: worker, problems, .. }: &Worker, access: Access) -> [Markup; 7] {
+fn row(Worker { report: worker, problems, .. }: &Worker, access: Access) -> [Html; 7] {
     [
         html! {
             strong { (worker.id) } " "
@@ -67,14 +67,14 @@ fn row(Worker { report: worker, problems, .. }: &Worker, access: Access) -> [Mar
             (worker.running) " of " (worker.slots)
             progress aria-hidden="true" value=(worker.running) max=(worker.slots) {}
         },
-        worker.oldest_ms.map_or_else(|| muted("–"), |ms| duration(ms).render()),
-        worker.version.render(),
+        worker.oldest_ms.map_or_else(|| muted("–"), |ms| duration(ms).to_html()),
+        worker.version.to_html(),
         worker.started_ms.map_or_else(unknown, time),
         html! { @if access == Access::Write && !worker.drains { (drain(worker)) } },
     ]
 }
 
-fn drain(worker: &WorkerReport) -> Markup {
+fn drain(worker: &WorkerReport) -> Html {
     Action {
         route: "drain",
         params: &Params::default().with("id", &worker.id),
@@ -83,5 +83,5 @@ fn drain(worker: &WorkerReport) -> Markup {
         effect: "Running jobs may finish, and the rest are requeued. The dashboard can't start the worker again.",
         fields: "",
     }
-    .render()
+    .to_html()
 }
