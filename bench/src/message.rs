@@ -45,9 +45,13 @@ pub(crate) struct Envelope<'a> {
 impl Kind {
     /// Builds the message for the first attempt of job `number`, with the job name of `J`.
     pub(crate) fn message<J: Job>(self, queue: &str, number: u64) -> Result<Message> {
+        self.message_of_type(J::NAME, queue, number)
+    }
+
+    pub(crate) fn message_of_type(self, job_type: &str, queue: &str, number: u64) -> Result<Message> {
         let payload = Noop::from(number);
         match self {
-            Kind::Same => Envelope::new(J::NAME, queue, payload)?.message(),
+            Kind::Same => Envelope::new(job_type, queue, payload)?.message(),
             Kind::Bare => Ok(Message { body: serde_json::to_vec(&payload)?, properties: persistent() }),
         }
     }

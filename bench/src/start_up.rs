@@ -1,6 +1,6 @@
 //! Start-up time of a worker with many queues.
 
-use std::{sync::Arc, time::Instant};
+use std::time::Instant;
 
 use anyhow::Result;
 use queuey::prelude::*;
@@ -8,11 +8,14 @@ use queuey::prelude::*;
 use crate::{
     bare,
     broker::Broker,
-    measure::{Effort, Tally, at_each, each},
+    measure::{Effort, at_each, each},
     ours,
-    sweeps::flow,
+    sweeps::{
+        flow::{self, Gate},
+        spread,
+    },
     table::{Row, Unit},
-    work::{MANY, made_of, many_of, spread},
+    work::{MANY, made_of, many_of},
 };
 
 /// Start-up times in milliseconds.
@@ -41,26 +44,21 @@ pub(crate) fn on_many_queues(effort: Effort, broker: &Broker) -> Result<Vec<Row>
 }
 
 async fn start(url: String, queues: u64) -> Result<StartUp> {
+    let gate = Gate::opened(queues);
     let queues = many_of(queues);
     let backend = ours::connect(&url).await?;
     let begin = Instant::now();
-    drop(flow::worker(&backend, queues, |_| std::future::ready(Ok(()))).await?);
+    drop(flow::worker(&backend, queues, &gate).await?);
     let declared = begin.elapsed();
     for queue in queues {
-        backend.publish(&spread(0, *queue)?, None).await?;
+        backend.publish(&spread::envelope(0, *queue)?, None).await?;
     }
     backend.close().await?;
 
     let backend = ours::connect(&url).await?;
-    let tally = Arc::new(Tally::of(queues.len() as u64));
-    let handled = tally.clone();
     let begin = Instant::now();
-    let worker = flow::worker(&backend, queues, move |_| {
-        handled.one();
-        std::future::ready(Ok(()))
-    });
-    let running = flow::start(worker.await?);
-    tally.done().await?;
+    let running = flow::start(flow::worker(&backend, queues, &gate).await?);
+    gate.all.done().await?;
     let works = begin.elapsed();
     running.stop().await?;
     backend.close().await?;

@@ -2,8 +2,7 @@
 
 use std::sync::LazyLock;
 
-use anyhow::Result;
-use queuey::{Envelope, prelude::*};
+use queuey::prelude::*;
 use queuey_rabbitmq::topology;
 use uuid::Uuid;
 
@@ -44,17 +43,6 @@ pub(crate) struct Replicated(pub(crate) Noop);
 #[derive(Debug, Clone, Serialize, Deserialize, Job)]
 #[job(queue = BenchQueue::Stalled, name = "bench.stalled")]
 pub(crate) struct Stuck(pub(crate) Noop);
-
-/// Job for any of the numbered queues.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Spread(pub(crate) Noop);
-
-/// Implemented manually, because the derive requires an enum variant as the queue.
-impl Job for Spread {
-    type Queue = OneOfMany;
-    const NAME: &'static str = "bench.many";
-    const QUEUE: OneOfMany = OneOfMany(0);
-}
 
 impl From<u64> for Noop {
     fn from(number: u64) -> Self {
@@ -97,7 +85,7 @@ pub(crate) enum BenchQueue {
 
 /// A numbered queue, with an index below `MANY`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct OneOfMany(usize);
+pub(crate) struct OneOfMany(pub(crate) usize);
 
 static RUN: LazyLock<String> = LazyLock::new(|| Uuid::now_v7().simple().to_string());
 
@@ -155,12 +143,6 @@ impl QueueSet for OneOfMany {
 /// Returns the first `queues` numbered queues.
 pub(crate) fn many_of(queues: u64) -> &'static [OneOfMany] {
     &OneOfMany::all()[..queues as usize]
-}
-
-/// Builds an envelope for `queue` directly, because a producer sends each job type to one fixed queue.
-pub(crate) fn spread(number: u64, queue: OneOfMany) -> Result<Envelope> {
-    let payload = serde_json::value::to_raw_value(&Spread(number.into()))?;
-    Ok(Envelope::raw(Spread::NAME, queue.name(), payload))
 }
 
 /// Returns the names of `queues` and of their dead-letter queues.

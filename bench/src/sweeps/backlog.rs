@@ -7,11 +7,10 @@ use crate::{
     bare,
     broker::Broker,
     measure::{AtEach, Effort, Measured, each, in_turn_at_each},
-    message::Kind,
     process::resident_mebibytes,
     sweeps::{Sweep, flow},
     table::{Bar, Row, Unit},
-    work::{Spread, made_of, many_of},
+    work::{made_of, many_of},
 };
 
 const POINTS: [u64; 4] = [1_000, 10_000, 100_000, 1_000_000];
@@ -69,11 +68,12 @@ fn memory() -> f64 {
 
 /// Declares the queue with a backlog, which is the same for both sides.
 async fn fill(url: &str, waiting: u64) -> Result<()> {
-    let queue = many_of(1).first().context("there is a queue")?.name();
+    let numbered = *many_of(1).first().context("there is a queue")?;
+    let queue = numbered.name();
     let connection = bare::connect(url).await?;
     let channel = bare::confirming(&connection).await?;
     bare::declare(&channel, queue, 0).await?;
-    let messages = (0..waiting).map(|number| Kind::Same.message::<Spread>(queue, number));
+    let messages = (0..waiting).map(|number| super::spread::message(number, numbered));
     bare::publish_all(&channel, &queue.into(), messages, 1_000).await?;
     bare::close(&connection).await
 }

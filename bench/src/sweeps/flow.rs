@@ -1,6 +1,6 @@
 //! Steady load over several queues. One job is handled per enqueued job, so the backlog stays constant.
 
-use std::{future::Future, sync::Arc};
+use std::sync::Arc;
 
 use anyhow::Result;
 use lapin::{Connection, message::Delivery, options::BasicAckOptions};
@@ -15,7 +15,8 @@ use crate::{
     measure::{Measured, Stopwatch, Tally, in_tasks},
     message::Kind,
     ours,
-    work::{OneOfMany, PREFETCH, Spread, spread},
+    sweeps::spread,
+    work::{OneOfMany, PREFETCH},
 };
 
 /// Number of enqueuing tasks.
@@ -23,13 +24,13 @@ const TASKS: u64 = 64;
 
 /// Limiter that paces handlers to the enqueue rate and counts the handled jobs.
 #[derive(Clone)]
-struct Gate {
+pub(crate) struct Gate {
     /// A permit for each job that was enqueued.
     enqueued: Arc<Semaphore>,
     /// Countdown of the warm-up jobs.
     first: Arc<Tally>,
     /// Countdown of all jobs, including the warm-up jobs.
-    all: Arc<Tally>,
+    pub(crate) all: Arc<Tally>,
 }
 
 impl Gate {
@@ -38,12 +39,19 @@ impl Gate {
         Gate { enqueued: Arc::new(Semaphore::new(0)), first: tally(warm_up), all: tally(warm_up + jobs) }
     }
 
+    /// Returns a gate that only counts.
+    pub(crate) fn opened(jobs: u64) -> Self {
+        let gate = Gate::new(0, jobs);
+        gate.open();
+        gate
+    }
+
     /// Releases all waiting handlers after the measurement.
     fn open(&self) {
         self.enqueued.close();
     }
 
-    async fn pass(&self) {
+    pub(crate) async fn pass(&self) {
         if let Ok(permit) = self.enqueued.acquire().await {
             permit.forget();
         }
@@ -61,23 +69,13 @@ pub(crate) async fn queuey(url: String, queues: &'static [OneOfMany], jobs: u64)
     let backend = ours::connect(&url).await?;
     let warm_up = warm_up(queues, jobs);
     let gate = Gate::new(warm_up, jobs);
-    let passing = gate.clone();
-    let worker = worker(&backend, queues, move |job: Spread| {
-        let gate = passing.clone();
-        async move {
-            gate.pass().await;
-            std::hint::black_box(&job);
-            gate.all.one();
-            Ok(())
-        }
-    });
-    let running = start(worker.await?);
+    let running = start(worker(&backend, queues, &gate).await?);
     let (gated, shared) = (gate.clone(), backend.clone());
     let enqueue = move |number: u64| {
         let (backend, gate) = (shared.clone(), gated.clone());
         async move {
             let queue = queues[number as usize % queues.len()];
-            backend.publish(&spread(number, queue)?, None).await?;
+            backend.publish(&spread::envelope(number, queue)?, None).await?;
             gate.enqueued.add_permits(1);
             Ok(())
         }
@@ -105,8 +103,8 @@ pub(crate) async fn lapin(url: String, queues: &'static [OneOfMany], jobs: u64) 
     let enqueue = move |number: u64| {
         let (publisher, gate) = (shared.clone(), gated.clone());
         async move {
-            let queue = queues[number as usize % queues.len()].name();
-            bare::publish(&publisher, queue.into(), Kind::Same.message::<Spread>(queue, number)?).await?;
+            let queue = queues[number as usize % queues.len()];
+            bare::publish(&publisher, queue.name().into(), spread::message(number, queue)?).await?;
             gate.enqueued.add_permits(1);
             Ok(())
         }
@@ -152,20 +150,14 @@ async fn consume(
     Ok(receiving)
 }
 
-/// A worker on many queues.
-pub(crate) async fn worker<F, Fut>(
+/// Returns a worker on many queues, whose handlers pass `gate`.
+pub(crate) async fn worker(
     backend: &Arc<RabbitMqBackend>,
     queues: &[OneOfMany],
-    handle: F,
-) -> Result<Worker<OneOfMany>>
-where
-    F: Fn(Spread) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = JobResult> + Send + 'static,
-{
-    let worker = Worker::<OneOfMany>::builder(backend.clone())
-        .queues(queues)
-        .handler(FnHandler::<Spread, _>::new(move |job, _ctx| handle(job)))
-        .concurrency(PREFETCH.into());
+    gate: &Gate,
+) -> Result<Worker<OneOfMany>> {
+    let worker = Worker::<OneOfMany>::builder(backend.clone()).queues(queues).concurrency(PREFETCH.into());
+    let worker = queues.iter().fold(worker, |worker, queue| spread::add_handler(worker, *queue, gate));
     Ok(worker.build().await?)
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserializer, Serializer, de::IgnoredAny};
 use crate::{
     measure::{Effort, Tally, at_each},
     ours,
-    sweeps::Sweep,
+    sweeps::{Sweep, hundreds},
     table::Row,
     work::Noop,
 };
@@ -83,13 +83,6 @@ type Known = (&'static str, fn(Builder, Arc<Tally>) -> Builder);
 fn known<const A: u8, const B: u8, const C: u8>() -> Known {
     let add = |builder: Builder, tally| builder.handler(Counts::<Numbered<A, B, C>>(tally, PhantomData));
     (Numbered::<A, B, C>::NAME, add)
-}
-
-/// Expands to a hundred `Known` entries for each given leading digit.
-macro_rules! hundreds {
-    ($($a:literal)*) => { [$(hundreds!(@hundred $a; 0 1 2 3 4 5 6 7 8 9)),*].concat() };
-    (@hundred $a:literal; $($b:literal)*) => { [$(hundreds!(@ten $a $b; 0 1 2 3 4 5 6 7 8 9)),*].concat() };
-    (@ten $a:literal $b:literal; $($c:literal)*) => { [$(known::<$a, $b, $c>()),*] };
 }
 
 /// Returns enough job types for the largest of `POINTS`.

@@ -11,6 +11,15 @@ pub(crate) mod flow;
 pub(crate) mod handlers;
 pub(crate) mod holds;
 pub(crate) mod queues;
+pub(crate) mod spread;
+
+/// Expands to the results of the caller's `known::<A, B, C>()`: a hundred for each given leading digit.
+macro_rules! hundreds {
+    ($($a:literal)*) => { [$(hundreds!(@hundred $a; 0 1 2 3 4 5 6 7 8 9)),*].concat() };
+    (@hundred $a:literal; $($b:literal)*) => { [$(hundreds!(@ten $a $b; 0 1 2 3 4 5 6 7 8 9)),*].concat() };
+    (@ten $a:literal $b:literal; $($c:literal)*) => { [$(known::<$a, $b, $c>()),*] };
+}
+use hundreds;
 
 /// Results of one scaling benchmark.
 pub(crate) struct Sweep<'a> {
