@@ -203,11 +203,15 @@ impl Scene {
         self.browser.evaluate("document.querySelector('main').append(document.createElement('mark'))");
         self.browser.sees("main:not(:has(mark))", "not read yet");
         self.browser.click("button", "Read the jobs");
+        self.browser.sees("button", "Run 120 scheduled jobs now");
         for (label, result) in [("Remove", "Removed 1 of 1"), ("Run now", "Released 1 of 1")] {
+            // The colleague's new page would hide a list that is 30 seconds old.
+            self.open(&format!("delayed?queue=desk.calls&read_after={}", queuey_core::backend::now_ms()));
             self.browser.confirm_before(&self.colleague, "#delayed-jobs button", label);
             self.browser.sees("#operations:not(:has(progress))", result);
             self.colleague.confirm_in_vain("outdated");
         }
+        self.open("delayed?queue=desk.calls&newer_than=0");
         self.browser.click("button", "Run 118 scheduled jobs now");
         self.browser.evaluate("document.querySelector('[name=rate]').value = '1/s'");
         self.browser.confirm();
