@@ -1,4 +1,4 @@
-//! `prefetch = "auto"` on a queue with default settings: beside fixed prefetches, and with slow jobs.
+//! `prefetch = "auto"` on a classic queue with priorities: beside fixed prefetches, and with slow jobs.
 
 use std::{
     num::NonZero,

@@ -22,7 +22,7 @@ pub(crate) struct Noop {
     pub(crate) text: String,
 }
 
-/// Job for the queue with default settings.
+/// Job for the classic queue with priorities.
 #[derive(Debug, Clone, Serialize, Deserialize, Job)]
 #[job(queue = BenchQueue::Ranked, name = "bench.ranked")]
 pub(crate) struct Ranked(pub(crate) Noop);
