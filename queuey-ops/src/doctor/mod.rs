@@ -134,11 +134,15 @@ async fn check_queues(sources: Sources<'_>, survey: &Survey, has_late_rows: bool
             marked.insert(name.as_str());
         }
     }
+    // The question would add a timeout to each check of an unreachable broker.
+    let has_silent = survey.queues.values().any(|queue| queue.silent_on_log() > 0);
+    let version = if has_silent { backend.broker_version().await.ok().flatten() } else { None };
     let now_ms = now_ms();
     let mut findings =
         Vec::from_iter(gaps.iter().map(|(why, severity)| finding(*severity, "workers", &**why)));
     findings.extend(survey.logs.crash_suspects.values().flat_map(|jobs| crashes::judge(jobs, now_ms)));
     findings.extend(workers::judge(&survey.queues, now_ms));
+    findings.extend(workers::judge_crashed_nodes(&survey.queues, version));
     let uncovered = reported.iter().filter(|it| !reports::is_covered(it, survey, &schedules, has_late_rows));
     findings.extend(uncovered.map(reports::judge));
     findings.extend(reports::judge_paused_keys(&survey.logs.reports, now_ms));

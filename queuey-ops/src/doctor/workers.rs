@@ -45,6 +45,21 @@ pub(super) fn judge(queues: &BTreeMap<String, SurveyedQueue>, now_ms: u64) -> Ve
     findings
 }
 
+/// Warns that silent consumers may belong to a crashed node. Before RabbitMQ 4.3, a quorum queue keeps the jobs of such a
+/// consumer if it was cancelled before the crash.
+pub(super) fn judge_crashed_nodes(
+    queues: &BTreeMap<String, SurveyedQueue>,
+    version: Option<(u32, u32)>,
+) -> Option<Finding> {
+    version.filter(|version| *version < (4, 3))?;
+    let silent = queues.iter().filter(|(_, queue)| queue.silent_on_log() > 0);
+    let names = Vec::from_iter(silent.map(|(name, _)| format!("`{name}`"))).join(", ");
+    let facts =
+        format!("before RabbitMQ 4.3, a crashed node of a cluster can keep jobs of {names} unacknowledged");
+    let advice = "if a node has crashed and a worker never answers, restart the node that leads the queue";
+    (!names.is_empty()).then(|| finding(Severity::Warning, ABOUT, Problem::from(facts).hence(advice)))
+}
+
 fn name_workers(ids: &[String]) -> String {
     match ids {
         [] => "a worker".to_owned(),
@@ -96,5 +111,17 @@ mod tests {
                 format!("`mails` stands still in {named}: it waits; check the network")
             );
         }
+    }
+
+    #[test]
+    fn a_crashed_node_is_suspected_only_of_a_silent_consumer_on_an_older_broker() {
+        let is_suspected = |consumers, version| {
+            let workers = QueueWorkers::of("mails", &[], consumers);
+            let queue =
+                SurveyedQueue { workers, log: Log::Read("control".to_owned()), ..SurveyedQueue::default() };
+            judge_crashed_nodes(&[("mails".to_owned(), queue)].into(), version).is_some()
+        };
+        assert!(is_suspected(1, Some((3, 13))) && is_suspected(1, Some((4, 2))));
+        assert!(!is_suspected(0, Some((4, 2))) && !is_suspected(1, Some((4, 3))) && !is_suspected(1, None));
     }
 }

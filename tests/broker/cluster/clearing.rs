@@ -11,9 +11,7 @@ use queuey::{
     ops::{Management, QueueAccess},
     prelude::*,
 };
-use queuey_broker_tests::{
-    ClosedPort, Cluster, Running, broker_version, eventually, is_long, require, until,
-};
+use queuey_broker_tests::{ClosedPort, Cluster, Running, broker_version, eventually, is_long, until};
 use queuey_core::operate::Operate;
 use tokio::{sync::watch, time::sleep};
 
@@ -61,8 +59,6 @@ async fn count_messages(backend: &RabbitMqBackend) -> u64 {
 async fn no_job_runs_after_a_complete_clear_whose_leader_was_killed() {
     let cluster = Cluster::start().await;
     let version = broker_version(cluster.members()[0].url());
-    // RabbitMQ 3 keeps the jobs of a cancelled consumer whose node was killed, and each clear is then refused.
-    require(version >= (4, 0), "RabbitMQ 4.0");
     let backend = connect(&cluster).await;
     let producer = Producer::<Shop>::new(backend.clone()).await.unwrap();
     let marked = watch::Sender::new(Duration::ZERO);
@@ -114,6 +110,12 @@ async fn no_job_runs_after_a_complete_clear_whose_leader_was_killed() {
         let mut is_complete = result.is_ok_and(|report| report.is_complete());
         let mut cleared_at = Instant::now();
         leader.restart().await;
+        // These versions keep the jobs of a cancelled consumer whose node was killed, until the leader changes.
+        if !is_complete && version < (4, 3) {
+            let leader = cluster.leader_of(QUEUE).await;
+            leader.stop().await;
+            leader.restart().await;
+        }
         let deadline = Instant::now() + Duration::from_mins(5);
         while !is_complete {
             let result = queue.clear().await;

@@ -8,6 +8,7 @@ mod events;
 mod load;
 #[path = "../rabbitmq/order/worker_processes.rs"]
 mod ordered_fleet;
+mod pausing;
 mod replay;
 #[path = "../rabbitmq/schedules/worker_processes.rs"]
 #[allow(dead_code, reason = "it is that of the recurring jobs, which die in more ways")]
