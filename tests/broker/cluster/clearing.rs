@@ -8,7 +8,7 @@ use std::{
 
 use queuey::{
     RabbitMqBackend, RabbitMqOptions,
-    ops::{Management, QueueAccess},
+    ops::{Management, QueueAccess, QueueError},
     prelude::*,
 };
 use queuey_broker_tests::{ClosedPort, Cluster, Running, broker_version, eventually, is_long, until};
@@ -110,16 +110,18 @@ async fn no_job_runs_after_a_complete_clear_whose_leader_was_killed() {
         let mut is_complete = result.is_ok_and(|report| report.is_complete());
         let mut cleared_at = Instant::now();
         leader.restart().await;
-        // These versions keep the jobs of a cancelled consumer whose node was killed, until the leader changes.
-        if !is_complete && version < (4, 3) {
-            let leader = cluster.leader_of(QUEUE).await;
-            leader.stop().await;
-            leader.restart().await;
-        }
         let deadline = Instant::now() + Duration::from_mins(5);
         while !is_complete {
             let result = queue.clear().await;
             assert!(Instant::now() < deadline, "no clear is complete: {result:?}");
+            // These versions keep the jobs of a cancelled consumer whose node was killed, until the leader changes.
+            // RabbitMQ 3 may still list the former leader, so each node restarts.
+            if version < (4, 3) && matches!(result, Err(QueueError::Refused { .. })) {
+                for node in cluster.members() {
+                    node.stop().await;
+                    node.restart().await;
+                }
+            }
             is_complete = result.is_ok_and(|report| report.is_complete());
             cleared_at = Instant::now();
         }

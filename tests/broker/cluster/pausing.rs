@@ -1,8 +1,7 @@
 //! The running jobs of a paused worker return after its node has crashed.
 
-use queuey::{RabbitMqBackend, RabbitMqOptions, prelude::*};
+use queuey::{operate::Operable, prelude::*};
 use queuey_broker_tests::{Cluster, Running, broker_version, eventually, until};
-use queuey_core::operate::Operate;
 use queuey_ops::examine_all;
 use tokio::sync::watch;
 
@@ -20,13 +19,10 @@ struct Mail;
 #[tokio::test(flavor = "multi_thread")]
 async fn the_job_of_a_crashed_node_returns_or_doctor_names_the_remedy() {
     let cluster = Cluster::start().await;
-    let [leader, crashing, other] = cluster.members() else { panic!("three members") };
-    let connect = async |first: &str| {
-        let options = RabbitMqOptions::default().with_addresses([other.url().to_owned()]);
-        Arc::new(RabbitMqBackend::with_options(first, options).await.unwrap())
-    };
-    let backend = connect(leader.url()).await;
-    let producer = Producer::<Shop>::new(backend.clone()).await.unwrap();
+    let [leader, crashing, _] = cluster.members() else { panic!("three members") };
+    let connect = async |url| queuey::connect(url).await.unwrap();
+    let backend = connect(leader.url()).await.operate().unwrap();
+    let producer = Producer::<Shop>::new(connect(leader.url()).await).await.unwrap();
     let gate = watch::Sender::new(false);
     let builder =
         Worker::<Shop>::builder(connect(crashing.url()).await).control(true).handler(
@@ -52,7 +48,6 @@ async fn the_job_of_a_crashed_node_returns_or_doctor_names_the_remedy() {
     if broker_version(leader.url()) < (4, 3) {
         eventually("doctor names the remedy", names_remedy).await;
         assert!(!is_ready().await);
-        let leader = cluster.leader_of(name).await;
         leader.stop().await;
         leader.restart().await;
     }
