@@ -28,15 +28,9 @@ class Step(NamedTuple):
     replacement: str
 
 
-RELEASE = "7108741a"
-PAGE = "docs/upgrading/v0.2.0.md"
-STEPS = [
-    Step(
-        'Add `kind = "classic"`',
-        r"#\[queue\((?=.*max_priority = 0\b)(?!.*kind = )",
-        '#[queue(kind = "classic", ',
-    ),
-]
+RELEASE = "c7b3426e"
+PAGE = "docs/upgrading/v0.3.0.md"
+STEPS: list[Step] = []
 
 # Rustdoc ignores the code of these pages, because it needs the dependencies of `tests/libraries`. The blocks
 # of a page form one module. The adapters for older libraries are left out: this workspace lacks those.

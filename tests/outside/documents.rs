@@ -216,7 +216,7 @@ mod older_and_hosted_brokers {}
 #[doc = include_str!("../../docs/operating/classic-queues.md")]
 mod classic_queues {}
 
-#[doc = include_str!("../../docs/upgrading/v0.2.0.md")]
+#[doc = include_str!("../../docs/upgrading/v0.3.0.md")]
 mod v0_2_0 {}
 
 #[doc = include_str!("../../docs/operating/late-and-failing-jobs.md")]
