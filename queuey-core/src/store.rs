@@ -3,7 +3,7 @@
 //! Only `queuey-sqlx` uses this module. It keeps two rules:
 //!
 //! - **One identity.** Ids are derived or chosen, so they collide. A row belongs to a job only if the scope, the queue
-//!   set, the job type and the id agree. [`application`] returns the first two, and [`QueueNames`] compares queues.
+//!   set, the job type and the id agree. [`application`] returns the first two, and [`SetIdentity`] compares queues.
 //! - **One way to end without a run.** A layer returns [`cancelled`]. Such a job leaves no mark, and frees its unique
 //!   key. So does a job whose [`expires_after`] has passed.
 //!
@@ -48,7 +48,7 @@ pub use crate::{
         row::{readdress, sql_millis},
     },
     producer::Hooks,
-    queue::application::{Application, QueueNames},
+    queue::{application::Application, identity::SetIdentity},
     status::{GROUP_KEY, Track, follow_up_column, follow_up_id, group_of},
     stop_signals::watch_early_signals,
     worker::after_drain,

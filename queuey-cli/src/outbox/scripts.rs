@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::{Context, Exit, Failure, Result};
 
-const LATEST_VERSION: u8 = 6;
+const LATEST_VERSION: u8 = 7;
 
 /// The script of each version and that of the state index, for each [`Kind`]. Empty in a build without a driver.
 const SCRIPTS: &[(Kind, [&str; LATEST_VERSION as usize], &str)] = {
@@ -22,6 +22,7 @@ const SCRIPTS: &[(Kind, [&str; LATEST_VERSION as usize], &str)] = {
                     Schema::postgres_v4(),
                     Schema::postgres_v5(),
                     Schema::postgres_v6(),
+                    Schema::postgres_v7(),
                 ],
                 Schema::postgres_state_index(),
             ),
@@ -34,6 +35,7 @@ const SCRIPTS: &[(Kind, [&str; LATEST_VERSION as usize], &str)] = {
                     Schema::mysql_v4(),
                     Schema::mysql_v5(),
                     Schema::mysql_v6(),
+                    Schema::mysql_v7(),
                 ],
                 Schema::mysql_state_index(),
             ),
@@ -46,6 +48,7 @@ const SCRIPTS: &[(Kind, [&str; LATEST_VERSION as usize], &str)] = {
                     Schema::sqlite_v4(),
                     Schema::sqlite_v5(),
                     Schema::sqlite_v6(),
+                    Schema::sqlite_v7(),
                 ],
                 Schema::sqlite_state_index(),
             ),

@@ -30,8 +30,15 @@ pub(crate) type Answer = Result<Box<RawValue>, String>;
 /// Function that returns the limit of a payload, or `None` if its job type has no limit.
 pub(crate) type ReadKeyLimit = fn(&RawValue) -> Option<KeyLimit>;
 
-/// The name, the aliases, the limit and the `expires_after` of a handler's job type.
-type HandledType = (&'static str, &'static [&'static str], ReadKeyLimit, Option<Duration>);
+/// The facts of a handler's job type that a tracker needs.
+#[derive(Clone, Copy)]
+pub(crate) struct HandledType {
+    pub(crate) name: &'static str,
+    pub(crate) aliases: &'static [&'static str],
+    pub(crate) read_key_limit: ReadKeyLimit,
+    pub(crate) expires_after: Option<Duration>,
+    pub(crate) takes_signals: bool,
+}
 
 /// State that lasts from the start of a tracked job to its settlement.
 pub struct Tracking {
@@ -81,17 +88,20 @@ impl Tracking {
 
     /// Returns the name and the aliases of the job's type, or nothing if this worker has no handler for it.
     pub fn job_names(&self) -> impl Iterator<Item = &'static str> + use<> {
-        self.job_type
-            .into_iter()
-            .flat_map(|(name, aliases, ..)| [name].into_iter().chain(aliases.iter().copied()))
+        self.job_type.into_iter().flat_map(|it| [it.name].into_iter().chain(it.aliases.iter().copied()))
+    }
+
+    /// Returns `true` if the job's type has a signal in this worker.
+    pub fn takes_signals(&self) -> bool {
+        self.job_type.is_some_and(|it| it.takes_signals)
     }
 
     /// Returns the limit that applies to the job, if any: that of its type in this worker, or otherwise that of its enqueue.
     #[doc(hidden)]
     pub fn key_limit(&self, job: &Envelope) -> Option<KeyLimit> {
         let enqueued = job.key_limit();
-        let Some((.., read, expires_after)) = self.job_type else { return enqueued };
-        let mut own = read(&job.payload).or_else(|| enqueued.clone())?;
+        let Some(HandledType { read_key_limit, expires_after, .. }) = self.job_type else { return enqueued };
+        let mut own = read_key_limit(&job.payload).or_else(|| enqueued.clone())?;
         own.expires_after_ms = expires_after.map(clock::millis);
         own.is_admitted =
             enqueued.is_some_and(|it| it.is_admitted && (&it.group, &it.key) == (&own.group, &own.key));

@@ -8,7 +8,6 @@ use crate::{
     cancel::{append_records, records},
     clock::now_ms,
     control::{SetNames, find_log},
-    queue::application::QueueNames,
 };
 
 impl<Q: QueueSet> Producer<Q> {
@@ -73,8 +72,8 @@ impl<Q: QueueSet> Producer<Q> {
             };
             append_records(&*backend, &log, records).await?;
             known_log.get_or_init(|| log);
-            if let Some((tracker, records)) = tracked
-                && let Err(error) = tracker.record_cancelled(QueueNames::of::<Q>(), &records).await
+            if let Some(((tracker, set), records)) = tracked
+                && let Err(error) = tracker.record_cancelled(set, &records).await
             {
                 warn!(%error, "cannot free the unique keys of cancelled jobs; the workers will free them");
             }

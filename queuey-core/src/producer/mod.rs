@@ -15,6 +15,7 @@ use crate::{
     job::uniqueness::NotUnique,
     job::{NamedQueue, name_queues},
     monitoring::{observe::Observer, propagator::Propagator},
+    queue::identity::SetIdentity,
     registration::JobRegistration,
     status::Track,
 };
@@ -163,7 +164,7 @@ impl<Q: QueueSet> Producer<Q> {
     /// can't record it.
     #[must_use]
     pub fn with_tracker(mut self, tracker: impl Track) -> Self {
-        Arc::make_mut(&mut self.publisher).tracker = Some(Arc::new(tracker));
+        Arc::make_mut(&mut self.publisher).tracker = Some((Arc::new(tracker), SetIdentity::of::<Q>()));
         self
     }
 

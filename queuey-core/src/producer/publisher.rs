@@ -24,6 +24,7 @@ use crate::{
         options::PublishMode,
         rounds::{Member, Prepared, Rounds},
     },
+    queue::identity::SetIdentity,
     status::Track,
 };
 
@@ -37,7 +38,8 @@ pub(super) struct Publisher {
     /// Observers by queue name. Empty if the producer has no observers.
     pub(super) observers: BTreeMap<&'static str, Observers>,
     pub(super) hooks: Hooks,
-    pub(super) tracker: Option<Arc<dyn Track>>,
+    /// The store of statuses, with the producer's queue set.
+    pub(super) tracker: Option<(Arc<dyn Track>, SetIdentity)>,
     /// A value of the producer's store. Its type belongs to `outbox`, which builds on the producer.
     pub(super) attached: Option<Arc<dyn std::any::Any + Send + Sync>>,
     propagation: Propagation,
@@ -181,12 +183,12 @@ impl Publisher {
     /// Records the tracked jobs that may be enqueued. A row before the publish would stay if the publish failed.
     /// Without its row, a job counts as unconfirmed.
     async fn record(&self, jobs: &[Envelope], results: &mut [Result<()>]) {
-        let Some(tracker) = &self.tracker else { return };
+        let Some((tracker, set)) = &self.tracker else { return };
         let may_run = |result: &Result<()>| matches!(result, Ok(()) | Err(Error::Unconfirmed { .. }));
         let (jobs, results): (Vec<_>, Vec<_>) =
             jobs.iter().zip(results).filter(|(job, result)| may_run(result) && job.needs_tracker()).unzip();
         if !jobs.is_empty()
-            && let Err(error) = tracker.record_enqueued(&jobs).await
+            && let Err(error) = tracker.record_enqueued(*set, &jobs).await
         {
             warn!(%error, "cannot record tracked jobs; they get their status when they start");
             for (job, result) in jobs.iter().zip(results) {

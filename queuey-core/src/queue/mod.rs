@@ -13,6 +13,7 @@ pub const DEFAULT_MAX_PRIORITY: u8 = 10;
 /// support up to 388 days.
 pub const MAX_DELAY: Duration = Duration::from_millis(queuey_syntax::retry::MAX_DELAY_MS);
 
+pub(crate) mod identity;
 pub(crate) mod application;
 pub(crate) mod rate;
 mod prefetch;

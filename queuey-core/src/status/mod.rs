@@ -14,7 +14,7 @@ pub use signals::{SignalReceipt, WaitOutcome, WaitStatus};
 
 use crate::{
     AttemptError, BoxError, BoxFuture, Envelope, Job, envelope::tags::Cancellation,
-    queue::application::QueueNames,
+    queue::identity::SetIdentity,
 };
 
 /// Name of the tracker that errors recommend.
@@ -38,12 +38,16 @@ pub trait Tracked: Job {
 /// The store of statuses, as [`Producer::with_tracker`](crate::Producer::with_tracker) uses it.
 pub trait Track: Send + Sync + 'static {
     /// Records the tracked jobs among `jobs` and their chains as waiting, unless they have a status.
-    fn record_enqueued<'a>(&'a self, jobs: &'a [&'a Envelope]) -> BoxFuture<'a, Result<(), BoxError>>;
+    fn record_enqueued<'a>(
+        &'a self,
+        queues: SetIdentity,
+        jobs: &'a [&'a Envelope],
+    ) -> BoxFuture<'a, Result<(), BoxError>>;
 
     /// Frees the unique keys of the jobs of a queue set that the producer has just cancelled. Does nothing by default.
     fn record_cancelled<'a>(
         &'a self,
-        queues: QueueNames,
+        queues: SetIdentity,
         cancellations: &'a [Cancellation],
     ) -> BoxFuture<'a, Result<(), BoxError>> {
         let _ = (queues, cancellations);

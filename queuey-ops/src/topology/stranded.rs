@@ -1,6 +1,6 @@
 //! Finds jobs in queues that have the prefix of a release, and that the release would never consume.
 
-use queuey_core::{QueueConfig, control::Problem, operate::Operate};
+use queuey_core::{QueueConfig, control::Problem, operate::Operate, store::SetIdentity};
 
 use super::judge::count_delayed;
 use crate::broker::management::QueueSeen;
@@ -47,18 +47,14 @@ pub(crate) async fn find_stranded(
     stranded
 }
 
-/// Returns the part of a name before the last dot. `acme.shop` and `acme.billing` may be two programs.
-fn prefix(name: &str) -> Option<&str> {
-    name.rsplit_once('.').map(|(prefix, _)| prefix)
-}
-
 /// Returns `true` for a work queue with the prefix of a known queue, or its shard, unless it is known or drained.
 fn is_left_behind(queue: &QueueSeen, known: &[QueueConfig], listed: &[QueueSeen], dead_suffix: &str) -> bool {
     let owner = queue.shard_owner().unwrap_or(&queue.name);
     // `drains` covers only the queue itself.
     let is_known = |config: &QueueConfig| config.name == owner || config.drains.as_ref() == Some(&queue.name);
     let mut names = known.iter().flat_map(|config| config.drains.iter().chain([&config.name]));
-    prefix(owner).is_some_and(|own| names.any(|name| prefix(name) == Some(own)))
+    // `acme.shop` and `acme.billing` may be two programs.
+    SetIdentity::guess(owner).is_some_and(|own| names.any(|name| SetIdentity::guess(name) == Some(own)))
         && !known.iter().any(is_known)
         && listed.iter().any(|other| other.name.strip_suffix(dead_suffix) == Some(owner))
 }

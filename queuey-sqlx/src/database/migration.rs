@@ -92,12 +92,16 @@ async fn migrate_tables(pool: &Pool) -> Result<()> {
     migration.run_updates(&[(Version::V5, migration.scripts.v5)]).await?;
     migration.restore_records(&[5]).await?;
     migration.run_updates(&migration.scripts.v6).await?;
-    migration.restore_records(&[6]).await
+    migration.restore_records(&[6]).await?;
+    migration.run_updates(&migration.scripts.v7).await?;
+    migration.restore_records(&[7]).await
 }
 
 /// Fails unless the tables have the newest version.
 pub(crate) async fn require_newest(tx: &mut Transaction<'_>) -> Result<()> {
-    if Version::V6.is_present(tx).await? { Ok(()) } else { Err(Error::NotMigrated) }
+    // The probe of version 6 also checks the privileges and the schema.
+    let is_newest = Version::V6.is_present(tx).await? && Version::V7.is_present(tx).await?;
+    if is_newest { Ok(()) } else { Err(Error::NotMigrated) }
 }
 
 /// The migration of one set of tables.
@@ -224,6 +228,13 @@ fn reading_mode(pool: &Pool) -> Mode {
     if pool.locks_rows() { Mode::Migration } else { Mode::Read }
 }
 
+/// Returns a statement of PostgreSQL that gives up quickly, because writers queue up behind a waiting lock.
+macro_rules! in_short_try {
+    ($file:literal) => {
+        concat!("set local lock_timeout = '200ms';\n", include_str!($file))
+    };
+}
+
 /// The scripts of one database. An update comes with the version that shows whether it has run.
 struct Scripts {
     v1: &'static str,
@@ -232,6 +243,7 @@ struct Scripts {
     v4: Vec<(Version, &'static str)>,
     v5: &'static str,
     v6: Vec<(Version, &'static str)>,
+    v7: Vec<(Version, &'static str)>,
 }
 
 impl Scripts {
@@ -250,6 +262,11 @@ impl Scripts {
                 v4: vec![(Version::V4, Schema::postgres_v4())],
                 v5: Schema::postgres_v5(),
                 v6: vec![(Version::V6, Schema::postgres_v6())],
+                v7: vec![
+                    (Version::V7Jobs, in_short_try!("schema/postgres_7_jobs.sql")),
+                    (Version::V7Once, in_short_try!("schema/postgres_7_once.sql")),
+                    (Version::V7, in_short_try!("schema/postgres_7_signals.sql")),
+                ],
             },
             Dialect::MySql => Scripts {
                 v1: Schema::mysql(),
@@ -267,6 +284,11 @@ impl Scripts {
                     (Version::V6Limits, include_str!("schema/mysql_6_limits.sql")),
                     (Version::V6, include_str!("schema/mysql_6_signals.sql")),
                 ],
+                v7: vec![
+                    (Version::V7Jobs, include_str!("schema/mysql_7_jobs.sql")),
+                    (Version::V7Once, include_str!("schema/mysql_7_once.sql")),
+                    (Version::V7, include_str!("schema/mysql_7_signals.sql")),
+                ],
             },
             Dialect::Sqlite => Scripts {
                 v1: Schema::sqlite(),
@@ -275,6 +297,7 @@ impl Scripts {
                 v4: vec![(Version::V4, Schema::sqlite_v4())],
                 v5: Schema::sqlite_v5(),
                 v6: vec![(Version::V6, Schema::sqlite_v6())],
+                v7: vec![(Version::V7, Schema::sqlite_v7())],
             },
         }
     }

@@ -24,6 +24,12 @@ pub(super) enum Version {
     V6Limits,
     /// The table of signals exists beside the outbox, and this user may read it.
     V6,
+    /// The first part of version 7: statuses have their queue set.
+    V7Jobs,
+    /// The second part: so have keys and marks.
+    V7Once,
+    /// Signals have their kind of sender.
+    V7,
 }
 
 impl Version {
@@ -46,6 +52,9 @@ impl Version {
             Version::V5 => ("queuey_leaders", "relay"),
             Version::V6Limits => ("queuey_limits", "paused_until"),
             Version::V6 => ("queuey_signals", "outcome"),
+            Version::V7Jobs => ("queuey_jobs", "cancelled_run"),
+            Version::V7Once => ("queuey_once", "queue_set"),
+            Version::V7 => ("queuey_signals", "by_operator"),
         };
         // On PostgreSQL, a failed statement would abort the transaction.
         match (dialect, self) {
@@ -68,9 +77,13 @@ impl Version {
     /// Returns `true` if this failure of the probe means that the version is missing.
     fn is_refuted_by(self, failure: Failure) -> bool {
         match self {
-            Version::V2Outbox | Version::V2 | Version::V4Jobs | Version::V6Limits => {
-                failure == Failure::MissingColumn
-            }
+            Version::V2Outbox
+            | Version::V2
+            | Version::V4Jobs
+            | Version::V6Limits
+            | Version::V7Jobs
+            | Version::V7Once
+            | Version::V7 => failure == Failure::MissingColumn,
             Version::V3 => failure == Failure::MissingTable,
             Version::V4 | Version::V5 | Version::V6 => {
                 matches!(failure, Failure::MissingTable | Failure::Denied)

@@ -110,7 +110,7 @@ fn serves(job: &Holder, delay: Duration, sibling: &Holder) -> bool {
     let latest_ms =
         if sibling.job_id > job.job_id { millis(delay).max(DUE_MARGIN_MS) } else { DUE_MARGIN_MS };
     sibling.is_shareable()
-        && sibling.queues == job.queues
+        && sibling.owner.queues == job.owner.queues
         && sibling.due_in_ms.is_some_and(|ms| ms <= latest_ms)
 }
 

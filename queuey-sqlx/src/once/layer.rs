@@ -35,7 +35,7 @@ use crate::{
             names::{Purpose, RowName, Subject, sorted_names},
             unique_keys::KeyChange,
         },
-        owner::Owner,
+        owner::{KeyOwner, Owner},
     },
 };
 
@@ -170,7 +170,7 @@ impl<DB: Database> Once<DB> {
 
     fn is_excepted(&self, job_type: &str, queue: &str) -> bool {
         self.excepted.iter().any(|(excepted, owner)| match excepted {
-            Some(excepted) => *excepted == job_type && owner.owns(queue),
+            Some(excepted) => *excepted == job_type && owner.owns(queue, ""),
             None => owner.queue == queue,
         })
     }
@@ -288,11 +288,12 @@ impl<DB: Database> Once<DB> {
         let mut marks = Marks {
             rows: Vec::new(),
             scope: self.scope.clone(),
-            queues: self.queues_of(rows.owner),
+            owner: self.describe(rows.owner),
             retention: self.retention,
         };
         for ([first, spare], job_type) in rows.marks.iter().zip(sorted_names(ctx.job_type, aliases(ctx))) {
-            let is_foreign = reply.holders.get(first).is_some_and(|holder| !rows.owner.owns(&holder.queues));
+            let is_foreign =
+                reply.holders.get(first).is_some_and(|holder| !rows.owner.owns_key(&holder.owner));
             let own = if is_foreign { spare } else { first };
             facts
                 .finishers
@@ -303,9 +304,9 @@ impl<DB: Database> Once<DB> {
         Ok(Some((decide(&facts), (!self.retention.is_zero()).then_some(marks))))
     }
 
-    /// Returns the [queues](Owner::queues) of a mark, which take long to derive.
-    pub(super) fn queues_of(&self, owner: Owner<'static>) -> Arc<str> {
-        self.queues.lock().entry(owner.queue).or_insert_with(|| owner.queues().into()).clone()
+    /// Returns the [description](Owner::of_key) of a mark's set, which takes long to derive.
+    pub(super) fn describe(&self, owner: Owner<'static>) -> Arc<KeyOwner> {
+        self.owners.lock().entry(owner.queue).or_insert_with(|| owner.of_key().into()).clone()
     }
 
     /// After a final result, writes the `marks`, shortens those of the job's effect, and releases its unique key and its claim. A

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use queuey_core::{
     Job, JobContext, QueueSet,
     events::BODY_HASH_KEY,
-    store::{QueueNames, aliases, application, note_effect_mark, read_payload},
+    store::{SetIdentity, aliases, application, note_effect_mark, read_payload},
 };
 use tokio::time::Instant;
 
@@ -34,7 +34,7 @@ use crate::{
             effects::EndedEffect,
             names::{Purpose, Subject, sorted_names},
         },
-        owner::Owner,
+        owner::{KeyOwner, Owner},
         time::REPLAY_WINDOW,
     },
 };
@@ -114,8 +114,8 @@ pub struct Once<DB: Database> {
     keys: Arc<HashMap<&'static str, Vec<(Owner<'static>, KeyFn)>>>,
     /// The job types that do without the layer, and the queues that do.
     excepted: Arc<Vec<(Option<&'static str>, Owner<'static>)>>,
-    /// The queues that the marks of each queue record.
-    queues: Arc<Mutex<BTreeMap<&'static str, Arc<str>>>>,
+    /// The set that the marks of each queue record.
+    owners: Arc<Mutex<BTreeMap<&'static str, Arc<KeyOwner>>>>,
     /// Time at which the layer has last met a replaced job.
     replaced_at: Arc<Mutex<Option<Instant>>>,
     failures: Arc<Failures>,
@@ -159,7 +159,7 @@ impl<DB: Database> Once<DB> {
             retention: DEFAULT_RETENTION,
             keys: Arc::default(),
             excepted: Arc::default(),
-            queues: Arc::default(),
+            owners: Arc::default(),
             replaced_at: Arc::default(),
             failures: Arc::default(),
             database: PhantomData,
@@ -194,7 +194,7 @@ impl<DB: Database> Once<DB> {
     #[must_use]
     pub fn except_queue<Q: QueueSet>(mut self, queue: Q) -> Self {
         Arc::make_mut(&mut self.excepted)
-            .push((None, Owner { queue: queue.name(), set: QueueNames::of::<Q>() }));
+            .push((None, Owner { queue: queue.name(), set: SetIdentity::of::<Q>() }));
         self
     }
 
@@ -247,7 +247,7 @@ impl<DB: Database> Once<DB> {
         let names = |it: Subject<'_>| [it.name(Purpose::Effect), it.spare_name(Purpose::Effect, own.owner)];
         Some(EndedEffect {
             names: self.subjects(&own, ctx).into_iter().flat_map(names).collect(),
-            queues: self.queues_of(own.owner),
+            owner: self.describe(own.owner),
             retention: self.retention,
         })
     }
@@ -256,9 +256,9 @@ impl<DB: Database> Once<DB> {
     fn identify(&self, ctx: &JobContext, by_id: impl FnOnce() -> String) -> Result<DuplicateKey> {
         let job = ctx.job_type;
         let known = self.keys.get(job).map_or(&[][..], Vec::as_slice);
-        let own = known.iter().rfind(|(owner, _)| owner.owns(ctx.queue));
+        let own = known.iter().rfind(|(owner, _)| owner.owns(ctx.queue, ""));
         let set = own.map(|(owner, _)| owner.set).or(application(ctx).map(|it| it.queues));
-        let owner = Owner { queue: ctx.queue, set: set.unwrap_or(QueueNames::UNKNOWN) };
+        let owner = Owner { queue: ctx.queue, set: set.unwrap_or(SetIdentity::UNKNOWN) };
         let Some((_, read)) = own.or(known.last()) else {
             return Ok(DuplicateKey { key: qualify(by_id(), ctx), owner, is_by_id: true });
         };

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use queuey_core::{Envelope, QueueSet, outbox::OutboxRow};
+use queuey_core::{Envelope, QueueSet, outbox::OutboxRow, store::SetIdentity};
 use tracing::{Instrument, Span, error};
 
 use crate::{
@@ -60,7 +60,7 @@ impl<Q: QueueSet> Outbox<Q> {
         let mut job = job.clone();
         enqueue.store_key_in(&mut job, name, tx.is_blind().await?);
         let span = self.trace(slice::from_mut(&mut job));
-        let mut statuses = Enqueued::of(slice::from_ref(&job));
+        let mut statuses = Enqueued::of(slice::from_ref(&job), SetIdentity::of::<Q>());
         statuses.postpone(enqueue.delay());
         let row = OutboxRow::from_envelope(&job, enqueue.delay(), usize::MAX)?;
         inserts.extend(statuses.inserts_if_free(now, enqueue.index_of(&job, name, now)));
@@ -87,9 +87,9 @@ impl<Q: QueueSet> Outbox<Q> {
         let rows = rows_of(&jobs, delay, self.max_job_size)?;
         let Some(now) = outbox::time_for_series(tx, &rows).await? else {
             outbox::insert(tx, &rows, &self.scope, self.is_polled(delay)).instrument(span).await?;
-            return record_enqueued(tx, &jobs, None).await;
+            return record_enqueued(tx, &jobs, SetIdentity::of::<Q>(), None).await;
         };
-        let statuses = Enqueued::of(&jobs);
+        let statuses = Enqueued::of(&jobs, SetIdentity::of::<Q>());
         let mut inserts = Vec::from_iter(outbox::insert_of(&rows, &self.scope));
         inserts.extend(statuses.inserts_if_free(now, NewTags::default()));
 

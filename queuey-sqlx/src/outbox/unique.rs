@@ -3,7 +3,7 @@
 use queuey_core::{
     EnqueueOptions, Envelope, Job, QueueSet,
     outbox::OutboxRow,
-    store::{expires_after, has_own_id},
+    store::{SetIdentity, expires_after, has_own_id},
 };
 
 use crate::{
@@ -110,7 +110,7 @@ impl<Q: QueueSet> Outbox<Q> {
             return Ok(results);
         };
         self.insert_rows(tx, &mut new, delay, usize::MAX).await?;
-        record_enqueued(tx, &new, None).await?;
+        record_enqueued(tx, &new, SetIdentity::of::<Q>(), None).await?;
 
         // 3. Make them findable.
         if new.iter().zip(&holders).any(|(job, (_, enqueue))| enqueue.needs_index(job)) {

@@ -3,7 +3,7 @@
 //! The id of a row derives from the [owner](OwnerId) in the job's status. A sender reads no status, so it writes one row for each
 //! owner that the job may have. That is usually one, and more after a rename.
 
-use queuey_core::{status::WaitOutcome, store::QueueNames};
+use queuey_core::{status::WaitOutcome, store::SetIdentity};
 use uuid::Uuid;
 
 use crate::{
@@ -69,7 +69,7 @@ record! {
 
 impl OwnerId {
     pub(crate) fn new(job_id: Uuid, scope: &str, queue: &str, job_type: &str) -> Self {
-        let set = QueueNames::prefix_of(queue).unwrap_or_default();
+        let set = SetIdentity::guess(queue).unwrap_or_default();
         OwnerId(Uuid::new_v5(&job_id, format!("{scope}\0{set}\0{job_type}").as_bytes()))
     }
 

@@ -6,7 +6,7 @@ use queuey_core::{
     EnqueueOptions, Envelope, Job, JobContext, QueueSet, SameSet,
     outbox::OutboxRow,
     status::{GROUP_KEY, GroupState},
-    store::{NotUnique, has_fixed_time, has_own_id, mark_tracked, sql_millis as millis},
+    store::{NotUnique, SetIdentity, has_fixed_time, has_own_id, mark_tracked, sql_millis as millis},
 };
 use uuid::Uuid;
 
@@ -287,7 +287,7 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
                 next = self.next_member().transpose()?;
             }
             outbox.insert_rows(tx, &mut jobs, delay, outbox.max_job_size).await?;
-            record_enqueued(tx, &jobs, Some(group)).await?;
+            record_enqueued(tx, &jobs, SetIdentity::of::<Q>(), Some(group)).await?;
         }
         Ok(count)
     }

@@ -5,7 +5,7 @@ use std::{fmt, marker::PhantomData, sync::Arc, time::Duration};
 use queuey_core::{
     BoxError, BoxFuture, Envelope, Job, Question,
     status::{GroupStatus, JobFilter, JobPage, Status, Track, Tracked},
-    store::{Cancellation, KeyLimit, QueueNames},
+    store::{Cancellation, KeyLimit, SetIdentity},
 };
 use serde::de::DeserializeOwned;
 use tokio::{
@@ -356,12 +356,16 @@ impl<DB: Database> Tracker<DB> {
 }
 
 impl<DB: Database> Track for Tracker<DB> {
-    fn record_enqueued<'a>(&'a self, jobs: &'a [&'a Envelope]) -> BoxFuture<'a, Result<(), BoxError>> {
+    fn record_enqueued<'a>(
+        &'a self,
+        queues: SetIdentity,
+        jobs: &'a [&'a Envelope],
+    ) -> BoxFuture<'a, Result<(), BoxError>> {
         let mut requests = Vec::with_capacity(jobs.len());
         for job in jobs {
             for_each_tracked(job, |job, delay| {
                 requests.push(StatusRequest::of_job(
-                    Identity::new(job, self.reader.scope.as_deref()),
+                    Identity::in_set(job, self.reader.scope.as_deref(), queues),
                     Change::Enqueue { delay },
                 ));
             });
@@ -371,7 +375,7 @@ impl<DB: Database> Track for Tracker<DB> {
 
     fn record_cancelled<'a>(
         &'a self,
-        queues: QueueNames,
+        queues: SetIdentity,
         cancellations: &'a [Cancellation],
     ) -> BoxFuture<'a, Result<(), BoxError>> {
         self.own_cancellations.add(queues, cancellations);

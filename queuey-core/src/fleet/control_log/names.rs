@@ -4,7 +4,7 @@
 
 use queuey_syntax::auxiliary::Auxiliary;
 
-use crate::QueueSet;
+use crate::{QueueSet, queue::identity::SetIdentity};
 
 /// Prefix of the log's name if the queues have no common prefix.
 const DEFAULT_PREFIX: &str = "queuey";
@@ -12,8 +12,7 @@ const DEFAULT_PREFIX: &str = "queuey";
 /// The names from which the control log of a queue set follows.
 #[derive(Debug, Clone)]
 pub struct SetNames {
-    prefix: &'static str,
-    former_prefix: &'static str,
+    identity: SetIdentity,
     /// Each queue, with the queue that it drains.
     pub(crate) queues: Vec<(&'static str, Option<String>)>,
 }
@@ -25,16 +24,12 @@ impl SetNames {
         for queue in Q::all() {
             queues.push((queue.name(), queue.config().drains));
         }
-        SetNames {
-            prefix: Q::QUEUE_PREFIX,
-            former_prefix: Q::FORMER_PREFIX.unwrap_or(Q::QUEUE_PREFIX),
-            queues,
-        }
+        SetNames { identity: SetIdentity::of::<Q>(), queues }
     }
 
     /// Returns the name of a new log.
     pub(crate) fn new_log(&self) -> String {
-        log_of_prefix(self.prefix, &self.current())
+        log_of_prefix(self.identity.prefix, &self.current())
     }
 
     /// Returns the logs that the set may have used so far. The first that exists is its log.
@@ -42,7 +37,7 @@ impl SetNames {
         let current = self.current();
         let former = self.former();
         let new_log = self.new_log();
-        let former_log = log_of_prefix(self.former_prefix, &former);
+        let former_log = log_of_prefix(self.identity.former_prefix, &former);
         let mut all = vec![common_log(&current), common_log(&former), former_log.clone(), new_log.clone()];
         // The queues had a longer common prefix before one of them was added.
         for (queues, shortest) in [(&current, new_log), (&former, former_log)] {
@@ -91,10 +86,10 @@ impl SetNames {
 /// ```
 pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
     let mut queues = queues.into_iter();
-    let mut common = queues.next().unwrap_or_default().rsplit_once('.').map_or("", |(prefix, _)| prefix);
+    let mut common = queues.next().and_then(SetIdentity::guess).unwrap_or_default();
     for queue in queues {
-        while !queue.strip_prefix(common).is_some_and(|rest| rest.starts_with('.')) && !common.is_empty() {
-            common = common.rsplit_once('.').map_or("", |(shorter, _)| shorter);
+        while !SetIdentity::may_have(common, queue) && !common.is_empty() {
+            common = SetIdentity::guess(common).unwrap_or_default();
         }
     }
     Auxiliary::ControlLog.name(if common.is_empty() { DEFAULT_PREFIX } else { common })
@@ -114,8 +109,7 @@ pub fn control_names(queue: &str) -> Vec<String> {
 
 /// Returns the log that `prefix` names, or that of the queues' common prefix unless they all begin with `prefix`.
 fn log_of_prefix(prefix: &str, queues: &[&str]) -> String {
-    let has_prefix = |queue: &&str| queue.strip_prefix(prefix).is_some_and(|rest| rest.starts_with('.'));
-    if !prefix.is_empty() && queues.iter().all(has_prefix) {
+    if !prefix.is_empty() && queues.iter().all(|queue| SetIdentity::may_have(prefix, queue)) {
         Auxiliary::ControlLog.name(prefix)
     } else {
         common_log(queues)
@@ -151,7 +145,8 @@ mod tests {
             Some((new, old)) => (new, Some(old.to_owned())),
             None => (queue, None),
         };
-        SetNames { prefix, former_prefix, queues: queues.split(' ').map(split).collect() }
+        let identity = SetIdentity::with_prefixes(prefix, former_prefix);
+        SetNames { identity, queues: queues.split(' ').map(split).collect() }
     }
 
     #[test]

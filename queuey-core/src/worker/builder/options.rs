@@ -21,7 +21,7 @@ use crate::{
     job::{NamedQueue, name_queues},
     observe::{Observers, Scope},
     propagator::Propagation,
-    queue::application::{Application, QueueNames},
+    queue::{application::Application, identity::SetIdentity},
     recurring::{ScheduleRegistration, ScheduledJob},
     registration::JobRegistration,
     store::HealthCheck,
@@ -64,7 +64,7 @@ pub(super) struct ErasedQueueSet {
     id: TypeId,
     /// All queues of the set, consumed or not.
     names: Vec<&'static str>,
-    queue_names: QueueNames,
+    set_identity: SetIdentity,
     set_names: SetNames,
     has_queue: fn(&str) -> bool,
     find_queue: fn(&str) -> Option<QueueConfig>,
@@ -81,7 +81,7 @@ impl ErasedQueueSet {
         ErasedQueueSet {
             id: TypeId::of::<Q>(),
             names,
-            queue_names: QueueNames::of::<Q>(),
+            set_identity: SetIdentity::of::<Q>(),
             set_names: SetNames::of::<Q>(),
             has_queue: |name| Q::from_name(name).is_some(),
             find_queue: |name| match Q::from_name(name) {
@@ -175,7 +175,7 @@ impl WorkerOptions {
             let control =
                 prepare_logs(&*backend, &set.set_names, self.control, self.pause_by_markers).await?;
 
-            let application = self.application(set.queue_names);
+            let application = self.application(set.set_identity);
             let mut settings = self.take_settings(consumption, application, set.find_queue);
 
             warn_of_risky_settings(&settings, &self.queue_overrides);
@@ -318,7 +318,7 @@ impl WorkerOptions {
     }
 
     /// Describes the worker's program for its stores.
-    fn application(&self, queues: QueueNames) -> Application {
+    fn application(&self, queues: SetIdentity) -> Application {
         let scope = self.layers.iter().rev().find_map(|layer| layer.store()?.scope());
         let tracker = self.layers.iter().filter(|layer| layer.tracks()).find_map(|layer| layer.name());
         Application { scope: scope.unwrap_or_default().to_owned(), queues, tracker }

@@ -132,10 +132,10 @@ impl Cancellations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::queue::application::QueueNames;
+    use crate::queue::identity::SetIdentity;
 
     fn without_layers() -> Cancellations {
-        let application = Application { scope: String::new(), queues: QueueNames::UNKNOWN, tracker: None };
+        let application = Application::new("", SetIdentity::UNKNOWN);
         Cancellations::new(Layers::default(), Arc::new(application))
     }
 

@@ -8,7 +8,7 @@ use tracing::warn;
 use super::fanouts::{Fanouts, Route};
 use crate::Concurrency;
 use crate::envelope::key_limit::KeyLimit;
-use crate::handler::tracking::ReadKeyLimit;
+use crate::handler::tracking::{HandledType, ReadKeyLimit};
 use crate::{
     BoxFuture, Breaker, BuildError, Job, JobBatch, JobContext, JobHandler, JobResult, Origin, QueueConfig,
     QueueSet, Rate, RetryPolicy,
@@ -245,6 +245,12 @@ impl RegisteredHandler {
             Ok(Err(Unreadable::UnknownField(field))) => Some(field),
             _ => None,
         }
+    }
+
+    pub(crate) fn handled_type(&self) -> HandledType {
+        let RegisteredHandler { job: name, aliases, read_key_limit, expires_after, takes_signals, .. } =
+            *self;
+        HandledType { name, aliases, read_key_limit, expires_after, takes_signals }
     }
 
     fn on_queue(&self, (queue, config): &NamedQueue) -> Self {

@@ -106,7 +106,7 @@ impl<'a> DeliveryContext<'a> {
             tracking: is_tracked.then(|| {
                 Tracking::new(
                     &shared.settings.tracker_health,
-                    registered.map(|it| (it.job, it.aliases, it.read_key_limit, it.expires_after)),
+                    registered.map(RegisteredHandler::handled_type),
                     queue.config.rate.is_some() || registered.is_some_and(|it| it.rate.is_some()),
                     delivery.redelivered() || delivery.envelope().redeliveries > 0,
                 )

@@ -8,9 +8,9 @@
 ///
 /// The tables are `queuey_outbox`, `queuey_once` and `queuey_schema`. Version 3 adds `queuey_jobs`, `queuey_groups`
 /// and `queuey_cursors`, and version 4 adds `queuey_tags` and `queuey_limits`. Version 5 adds `queuey_leaders`, with which
-/// relays share their work, and version 6 adds `queuey_signals`.
+/// relays share their work, and version 6 adds `queuey_signals`. Version 7 adds only columns.
 ///
-/// The scripts of versions 2, 4 and 6 lock existing tables, so enqueues can wait until they commit. On MySQL, enqueues also wait
+/// The scripts of versions 2, 4, 6 and 7 lock existing tables, so enqueues can wait until they commit. On MySQL, enqueues also wait
 /// while a script waits for open transactions.
 ///
 /// # Examples
@@ -19,6 +19,7 @@
 #[doc = include_str!("../../../doc/setup.md")]
 /// let scripts = [
 ///     Schema::postgres, Schema::postgres_v2, Schema::postgres_v3, Schema::postgres_v4, Schema::postgres_v5, Schema::postgres_v6,
+///     Schema::postgres_v7,
 /// ];
 /// for (version, script) in (1..).zip(scripts) {
 ///     std::fs::write(format!("migrations/{version}_queuey.sql"), script())?;
@@ -123,6 +124,33 @@ impl Schema {
     /// Returns the script from version 5 to version 6 for MySQL and MariaDB.
     pub const fn mysql_v6() -> &'static str {
         concat!(include_str!("mysql_6_limits.sql"), include_str!("mysql_6_signals.sql"))
+    }
+
+    /// Returns the script from version 6 to version 7 for PostgreSQL.
+    ///
+    /// The script locks three tables at once, so prefer [`migrate`](crate::migrate) on a busy database.
+    pub const fn postgres_v7() -> &'static str {
+        concat!(
+            include_str!("postgres_7_start.sql"),
+            include_str!("postgres_7_once.sql"),
+            include_str!("postgres_7_signals.sql"),
+            include_str!("postgres_7_jobs.sql"),
+            include_str!("postgres_7_end.sql")
+        )
+    }
+
+    /// Returns the script from version 6 to version 7 for SQLite.
+    pub const fn sqlite_v7() -> &'static str {
+        include_str!("sqlite_7.sql")
+    }
+
+    /// Returns the script from version 6 to version 7 for MySQL and MariaDB.
+    pub const fn mysql_v7() -> &'static str {
+        concat!(
+            include_str!("mysql_7_jobs.sql"),
+            include_str!("mysql_7_once.sql"),
+            include_str!("mysql_7_signals.sql")
+        )
     }
 
     /// Returns the statement of [`add_state_index`](crate::add_state_index) for PostgreSQL. It must run outside a transaction.

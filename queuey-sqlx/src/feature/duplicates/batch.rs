@@ -24,6 +24,7 @@ use crate::{
             names::RowName,
             unique_keys::{KeyChange, KeyLocks},
         },
+        owner::KeyOwner,
     },
 };
 
@@ -67,8 +68,7 @@ pub(crate) struct Marks {
     /// The rows, each with the name of the job's type.
     pub(crate) rows: Vec<(RowName, &'static str)>,
     pub(crate) scope: Arc<str>,
-    /// The queues that identify the job's queue set.
-    pub(crate) queues: Arc<str>,
+    pub(crate) owner: Arc<KeyOwner>,
     pub(crate) retention: Duration,
 }
 
@@ -235,7 +235,8 @@ impl ClaimRequest {
     fn marks(&self) -> Vec<OwnRow<'_>> {
         let ClaimRequest { claim: Some((_, by)), marks: Some(marks), .. } = self else { return Vec::new() };
         let mark = |&(name, job_type)| {
-            let details = MarkDetails { scope: &marks.scope, job_type, queues: &marks.queues };
+            let KeyOwner { queues, queue_set } = &*marks.owner;
+            let details = MarkDetails { scope: &marks.scope, job_type, queues, queue_set };
             OwnRow { lifetime: marks.retention, mark: Some(details), ..by.row(name) }
         };
         marks.rows.iter().map(mark).collect()

@@ -64,7 +64,7 @@ impl<'a> OwnedKey<'a> {
     pub(crate) async fn acquire(self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
         let first = self.first_row();
         match first.acquire(tx).await? {
-            Some(holder) if self.details.owner.owns(&holder.queues) => {
+            Some(holder) if self.details.owner.owns_key(&holder.owner) => {
                 Ok(LockedKey::of(&first, Some(&holder)))
             }
             Some(_) => self.acquire_spare(tx).await,
@@ -90,7 +90,7 @@ impl<'a> OwnedKey<'a> {
     pub(crate) async fn acquire_mark(self, tx: &mut Transaction<'_>, retention: Duration) -> Result<bool> {
         let first = self.first_row();
         let Some(holder) = first.acquire(tx).await? else { return Ok(true) };
-        if self.details.owner.owns(&holder.queues) || self.spare_row().acquire(tx).await?.is_some() {
+        if self.details.owner.owns_key(&holder.owner) || self.spare_row().acquire(tx).await?.is_some() {
             return Ok(false);
         }
         // The spare row is found only while the first row lasts.

@@ -6,7 +6,7 @@ use queuey_core::{
     BoxFuture,
     outbox::OutboxRow,
     status::{GroupState, JobState},
-    store::{now_ms, remove_tags, sql_millis as millis},
+    store::{SetIdentity, now_ms, remove_tags, sql_millis as millis},
 };
 use tracing::error;
 use uuid::Uuid;
@@ -139,7 +139,7 @@ fn enqueue_follow_ups<'a>(
             }
             let row = OutboxRow::from_envelope(&job, Duration::from_millis(delay), usize::MAX)?;
             outbox::insert(tx, &[row], &scope, false).await?;
-            record_enqueued(tx, &[job], None).await?;
+            record_enqueued(tx, &[job], SetIdentity::UNKNOWN, None).await?;
         }
         Ok(())
     })

@@ -6,7 +6,7 @@
 use queuey_core::{
     Job, QueueSet,
     status::{SignalReceipt, WaitOutcome, WaitStatus},
-    store::{QueueNames, queues_of},
+    store::{SetIdentity, queues_of},
 };
 use uuid::Uuid;
 
@@ -44,7 +44,7 @@ impl<'a> Address<'a> {
     /// Names the wait of a job that any release of type `J` may have enqueued.
     pub(crate) fn of_type<J: Job>(job_id: Uuid, scope: &str, name: &'a str) -> Result<Self> {
         let mut queues = Vec::from_iter(queues_of::<J>().map(|queue| queue.name().to_owned()));
-        let set = QueueNames::of::<J::Queue>();
+        let set = SetIdentity::of::<J::Queue>();
         queues.extend(queues.clone().iter().flat_map(|queue| set.aliases(queue)));
         let mut owners = Vec::new();
         for job_type in [J::NAME].iter().chain(J::ALIASES) {

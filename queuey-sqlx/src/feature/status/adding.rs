@@ -8,7 +8,7 @@ use std::{
 
 use queuey_core::{
     BoxFuture, Envelope,
-    store::{now_ms, sql_millis as millis},
+    store::{SetIdentity, now_ms, sql_millis as millis},
 };
 use uuid::Uuid;
 
@@ -52,10 +52,10 @@ struct Addition<'a> {
 pub(crate) struct Enqueued(Vec<(Identity, Option<i64>)>);
 
 impl Enqueued {
-    pub(crate) fn of(jobs: &[Envelope]) -> Self {
+    pub(crate) fn of(jobs: &[Envelope], set: SetIdentity) -> Self {
         let mut tracked = Vec::new();
         for job in jobs.iter().filter(|job| job.needs_tracker()) {
-            for_each_tracked(job, |job, delay| tracked.push((Identity::new(job, None), delay)));
+            for_each_tracked(job, |job, delay| tracked.push((Identity::in_set(job, None, set), delay)));
         }
         Enqueued(tracked)
     }
@@ -93,9 +93,10 @@ impl Enqueued {
 pub(crate) async fn record_enqueued(
     tx: &mut Transaction<'_>,
     jobs: &[Envelope],
+    set: SetIdentity,
     group: Option<Uuid>,
 ) -> Result<()> {
-    add_statuses(tx, Enqueued::of(jobs).statuses(), group).await
+    add_statuses(tx, Enqueued::of(jobs, set).statuses(), group).await
 }
 
 /// Calls `visit` with a job and the later jobs of its chain, as far as they are tracked. Passes the delay if that is known.

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use queuey_core::{
     Envelope, Job, QueueSet,
     store::SCOPE_METADATA,
-    store::{Application, KeyLimit, QueueNames, Tracking, group_of, held_priority},
+    store::{Application, KeyLimit, SetIdentity, Tracking, group_of, held_priority},
 };
 use uuid::Uuid;
 
@@ -54,7 +54,7 @@ pub(crate) struct Identity {
     /// Further names of the job type.
     aliases: Vec<&'static str>,
     queue: String,
-    set: QueueNames,
+    set: SetIdentity,
     /// `None` if the scope is unknown, as in a producer.
     pub(crate) scope: Option<String>,
     pub(crate) tags: Vec<String>,
@@ -87,7 +87,7 @@ impl Identity {
             job_type: storable(&job.job_type, MAX_NAME_CHARACTERS),
             aliases: Vec::new(),
             queue: storable(&job.queue, MAX_NAME_CHARACTERS),
-            set: QueueNames::UNKNOWN,
+            set: SetIdentity::UNKNOWN,
             scope: scope.map(str::to_owned),
             tags: job.tags().map(str::to_owned).collect(),
             enqueued_at_ms: job.enqueued_at_ms,
@@ -107,11 +107,17 @@ impl Identity {
         job.metadata.get(SCOPE_METADATA).map(String::as_str).or(scope)
     }
 
+    /// Describes a job that a program with this queue set enqueues.
+    pub(crate) fn in_set(job: &Envelope, scope: Option<&str>, set: SetIdentity) -> Self {
+        Identity { set, ..Self::new(job, scope) }
+    }
+
     /// Describes a job in a worker. A later job of a chain has no `tracking`.
     pub(crate) fn in_worker(job: &Envelope, application: &Application, tracking: Option<&Tracking>) -> Self {
         let names = tracking.into_iter().flat_map(Tracking::job_names);
         let aliases = names.filter(|name| *name != job.job_type).collect();
-        Identity { aliases, set: application.queues, ..Self::new(job, Some(&application.scope)) }
+        let takes_signals = job.takes_signals() || tracking.is_some_and(Tracking::takes_signals);
+        Identity { aliases, takes_signals, ..Self::in_set(job, Some(&application.scope), application.queues) }
     }
 
     /// Describes a job that asks to start, with the limit that its worker applies.
@@ -127,8 +133,7 @@ impl Identity {
     pub(crate) fn typed<J: Job>(job: &Envelope, scope: &str) -> Self {
         Identity {
             aliases: J::ALIASES.to_vec(),
-            set: QueueNames::of::<J::Queue>(),
-            ..Self::new(job, Some(scope))
+            ..Self::in_set(job, Some(scope), SetIdentity::of::<J::Queue>())
         }
     }
 
@@ -161,26 +166,47 @@ impl Identity {
 
     /// Returns `true` if a row under one of the job's ids has its type and its queue set.
     pub(crate) fn resembles(&self, row: &JobRow) -> bool {
-        self.names().any(|name| name == row.job_type) && self.owner().owns(&row.queue)
+        self.has_type_of(row) && self.owner().owns(&row.queue, &row.queue_set)
     }
 
     /// Returns `true` if a row under one of the job's ids is the job's status.
     pub(crate) fn owns(&self, row: &JobRow) -> bool {
-        (row.group.is_some() && row.group == self.group)
-            || (self.resembles(row) && self.scope.as_ref().is_none_or(|scope| is_in_scope(row, scope)))
+        (row.group.is_some() && row.group == self.group) || (self.resembles(row) && self.has_scope_of(row))
+    }
+
+    /// Returns `true` if a row may be the status of a job whose set is unknown, and whose queue has been renamed.
+    pub(crate) fn may_own(&self, row: &JobRow) -> bool {
+        let may_have_set = !self.set.is_known() && SetIdentity::may_have(&row.queue_set, &self.queue);
+        may_have_set && self.has_type_of(row) && self.has_scope_of(row)
+    }
+
+    /// Adds the facts to the job's row that its enqueue didn't know, or that a deploy has changed.
+    pub(crate) fn complete(&self, row: &mut JobRow) {
+        if self.set.is_newer_than(&row.queue_set) {
+            row.queue_set = self.set.record();
+        }
+        row.takes_signals |= self.takes_signals;
     }
 
     /// Returns the id of the spare row that this job creates.
     pub(crate) fn spare_id(&self) -> Uuid {
-        spare_row_id(self.job_id, self.scope.as_deref(), self.owner(), &self.job_type)
+        spare_row_id(self.job_id, self.scope.as_deref(), self.owner().set_name(), &self.job_type)
     }
 
     /// Returns the ids of the spare rows that any release may have created for this job.
     pub(crate) fn spare_ids(&self) -> Vec<Uuid> {
+        let queues = self.owner().queues();
+        let mut set_names =
+            Vec::from_iter(queues.lines().map(|queue| Owner { queue, set: self.set }.set_name()));
+        for prefix in self.set.prefixes() {
+            set_names.push(prefix);
+        }
+        set_names.sort_unstable();
+        set_names.dedup();
         let mut ids = Vec::new();
-        for queue in self.owner().queues().lines() {
+        for set_name in set_names {
             for name in self.names() {
-                let id = |scope| spare_row_id(self.job_id, scope, Owner { queue, set: self.set }, name);
+                let id = |scope| spare_row_id(self.job_id, scope, set_name, name);
                 ids.extend([id(self.scope.as_deref()), id(None)]);
             }
         }
@@ -196,10 +222,20 @@ impl Identity {
             scope: self.scope.clone(),
             job_type: self.job_type.clone(),
             queue: self.queue.clone(),
+            queue_set: self.set.record(),
+            takes_signals: self.takes_signals,
             tags: self.tags.clone(),
             limit: self.enqueued_key,
             ..JobRow::waiting(id, group, delay, now)
         }
+    }
+
+    fn has_type_of(&self, row: &JobRow) -> bool {
+        self.names().any(|name| name == row.job_type)
+    }
+
+    fn has_scope_of(&self, row: &JobRow) -> bool {
+        self.scope.as_ref().is_none_or(|scope| is_in_scope(row, scope))
     }
 
     fn names(&self) -> impl Iterator<Item = &str> {

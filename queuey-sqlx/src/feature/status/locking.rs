@@ -99,12 +99,14 @@ impl<'a> LockedRows<'a> {
                 let needs_scope = !application.scope.is_empty()
                     && matches!(seeker.request.change, Change::Cancel(Cause::Tag { .. }, _));
                 rows.filter(|row| !needs_scope || row.scope.is_some()).find(|row| {
-                    is_in_scope(row, &application.scope) && application.queues.covers(&row.queue)
+                    is_in_scope(row, &application.scope)
+                        && application.queues.covers(&row.queue, &row.queue_set)
                 })?
             }
             Target::Job(job) => {
-                let owned = Vec::from_iter(rows.filter(|row| job.owns(row)));
-                let best = owned.iter().copied().min_by_key(|row| precedence(row))?;
+                let (owned, others): (Vec<_>, Vec<_>) = rows.partition(|row| job.owns(row));
+                let best = owned.iter().copied().min_by_key(|row| precedence(row));
+                let best = best.or_else(|| others.into_iter().find(|row| job.may_own(row)))?;
                 self.duplicates.extend(
                     owned.iter().filter(|row| row.id != best.id && row.is_untouched()).map(|row| row.id),
                 );

@@ -145,7 +145,8 @@ impl StatusReader {
     ) -> Result<JobPage> {
         let limit = filter.limit.clamp(1, JobFilter::MAX_LIMIT) as usize;
         let is_wanted = |job: &JobView| {
-            is_exact_match(filter, job) && owner.is_none_or(|owner| owner.owns(&job.row.queue))
+            is_exact_match(filter, job)
+                && owner.is_none_or(|owner| owner.owns(&job.row.queue, &job.row.queue_set))
         };
         let mut found = Vec::new();
         let mut next = Some(filter.after.map_or(search.start, |token| token.0));

@@ -122,6 +122,11 @@ impl Related {
             if row.scope.is_none() && row != stored {
                 row.scope = request.owning_scope().map(str::to_owned);
             }
+            if let Some(job) = request.job()
+                && row != stored
+            {
+                job.complete(row);
+            }
         }
         rows.into_values().filter(|row| *row != locked.stored[&row.id]).collect()
     }

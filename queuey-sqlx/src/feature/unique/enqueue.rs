@@ -192,7 +192,7 @@ impl UniqueEnqueue<'_> {
             && self.aliases.is_empty()
             && let Some(holder) = keys::lock(tx, name).await?
             && holder.is_live()
-            && self.owner.owns(&holder.queues)
+            && self.owner.owns_key(&holder.owner)
         {
             return Ok(LockedKey { name, holder: Some(holder) });
         }

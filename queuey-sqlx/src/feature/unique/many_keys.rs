@@ -158,8 +158,9 @@ impl<'a> Bid<'a> {
 
     /// Returns the holder of the key, unless its row or its knock shows that it can't do the job's work.
     fn serving_holder<'r>(&self, rows: &'r Holders) -> Option<&'r Holder> {
-        let holder =
-            rows.get(&self.name).filter(|holder| holder.is_live() && self.job.owner.owns(&holder.queues))?;
+        let holder = rows
+            .get(&self.name)
+            .filter(|holder| holder.is_live() && self.job.owner.owns_key(&holder.owner))?;
         let knock = rows.get(&self.knock());
         let serves = if self.job.unique.ends_at_start {
             self.job.is_served_by(holder) && knock.is_none_or(|knock| knock.job_id != holder.job_id)

@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use queuey_core::{
     BoxFuture, JobError,
-    store::{Application, Cancellation, QueueNames, postponed},
+    store::{Application, Cancellation, SetIdentity, postponed},
 };
 use tokio::{
     sync::Semaphore,
@@ -33,6 +33,7 @@ use crate::{
     },
     table::{
         once::{knocks, unique_keys, unique_keys::KeyChange},
+        owner::KeyOwner,
         tags,
         tags::MarkKind,
     },
@@ -183,9 +184,9 @@ impl Releaser {
         &self,
         cancellations: &[Cancellation],
         scope: &str,
-        queues: QueueNames,
+        queues: SetIdentity,
     ) -> Result<()> {
-        let is_own = |own: &str, queue: &str| own == scope && queues.covers(queue);
+        let is_own = |own: &str, owner: &KeyOwner| own == scope && owner.is_covered_by(queues);
         // The outbox may have a scope that this part doesn't know. A generated id belongs to one application.
         let (generated, chosen): (Vec<_>, Vec<_>) = cancellations
             .iter()
@@ -221,18 +222,18 @@ impl Releaser {
         }
     }
 
-    /// Frees the keys of jobs, unless `is_own` refuses a key's scope and queue.
+    /// Frees the keys of jobs, unless `is_own` refuses a key's scope and queue set.
     async fn free_keys_of(
         &self,
         job_ids: &[Uuid],
-        is_own: &(impl Fn(&str, &str) -> bool + Sync),
+        is_own: &(impl Fn(&str, &KeyOwner) -> bool + Sync),
     ) -> Result<()> {
         if job_ids.is_empty() {
             return Ok(());
         }
         let freeing = transact!(&self.pool, Mode::WRITE, |tx| {
             let mut keys = unique_keys::held_by(tx, job_ids).await?;
-            keys.retain(|key| is_own(&key.scope, key.queue()));
+            keys.retain(|key| is_own(&key.scope, &key.owner));
             let releases = keys.iter().map(|key| KeyChange::release(key.name, key.job_id)).collect();
             unique_keys::change_unless_locked(tx, releases).await
         });

@@ -118,7 +118,7 @@ impl UniqueEnqueue<'_> {
         if self.unique.period.is_some() || self.unique.replaces {
             return Ok(false);
         }
-        if self.cancellations.cover(tx, self.owner.queue, name, holder).await? {
+        if self.cancellations.cover(tx, self.owner, name, holder).await? {
             return Ok(true);
         }
         // A blind transaction would lock the status, and so keep the holder from ending. Only a chosen id can have been spent

@@ -9,7 +9,7 @@ use std::{slice, time::Duration};
 use queuey_core::{
     Envelope,
     outbox::OutboxRow,
-    store::{held_priority, now_ms, sql_millis as millis},
+    store::{SetIdentity, held_priority, now_ms, sql_millis as millis},
 };
 use uuid::Uuid;
 
@@ -102,5 +102,5 @@ impl Retry<'_> {
 /// Records a tracked substitute. Only its status has the due time, because the message keeps the age of the failed job.
 async fn add_status(tx: &mut Transaction<'_>, mut substitute: Envelope, delay: Duration) -> Result<()> {
     substitute.due_at_ms = Some(now_ms().saturating_add_signed(millis(delay)));
-    record_enqueued(tx, slice::from_ref(&substitute), None).await
+    record_enqueued(tx, slice::from_ref(&substitute), SetIdentity::UNKNOWN, None).await
 }

@@ -131,7 +131,7 @@ impl UniqueEnqueue<'_> {
         let tracked = self.tracked.iter().flat_map(|job| holders.iter().map(|holder| job.with_id(*holder)));
         let mut stale = copies::find_spent(tx, &Vec::from_iter(tracked), self.unique.ends_at_start).await?;
         if !holders.is_empty() {
-            stale.extend(self.cancellations.may_cover(tx, self.owner.queue, holders).await?);
+            stale.extend(self.cancellations.may_cover(tx, self.owner, holders).await?);
         }
         Ok(stale)
     }
@@ -141,7 +141,7 @@ impl<'a> OwnedKey<'a> {
     /// Returns the rows of the key that belong to its queue set.
     fn own_rows<'g>(self, aliases: &[&'a str], glance: &'g Glance) -> Vec<Row<'g>> {
         let rows = glance.within(self.spans(aliases)).map(|(name, seen)| (name, &seen.holder));
-        rows.filter(|(_, holder)| self.details.owner.owns(&holder.queues)).collect()
+        rows.filter(|(_, holder)| self.details.owner.owns_key(&holder.owner)).collect()
     }
 
     /// Returns the siblings among those rows.

@@ -15,7 +15,7 @@ use crate::{
         records::{Field, Json, Record, RowReader},
         text::{from_ascii, to_ascii},
     },
-    table::{key_id::KeyId, owner::Owner, time::signed},
+    table::{key_id::KeyId, time::signed},
 };
 
 /// Value of `due_at` for [`Timing::Blocked`].
@@ -37,6 +37,10 @@ pub(crate) struct JobRow {
     pub(crate) tags: Vec<String>,
     pub(crate) job_type: String,
     pub(crate) queue: String,
+    /// The [record](queuey_core::store::SetIdentity::record) of the job's queue set.
+    pub(crate) queue_set: String,
+    /// False if the job is known to take no signals.
+    pub(crate) takes_signals: bool,
     /// The key of a job with a concurrency.
     pub(crate) limit: Option<KeyId>,
     /// Never `Interrupted`, `Overdue`, `Blocked` or `Held`, which only a reader derives.
@@ -55,6 +59,8 @@ pub(crate) struct JobRow {
     pub(crate) newest_import: Option<i64>,
     /// True if the job's group is known to be cancelled.
     pub(crate) is_cancelling: bool,
+    /// Number of the run during which a job with signals was cancelled, if it was.
+    pub(crate) cancelled_run: Option<i64>,
     pub(crate) timing: Timing,
     pub(crate) progress: Option<Fraction>,
     pub(crate) enqueued_at: i64,
@@ -127,6 +133,9 @@ record! {
         started_at: i64,
         limit_id: Option<KeyId>,
         job_id: Option<Uuid>,
+        queue_set: String,
+        takes_signals: i64,
+        cancelled_run: i64,
     }
 }
 
@@ -226,6 +235,9 @@ impl Record for JobRow {
             scope: stored.owner.strip_prefix('=').map(str::to_owned),
             job_type: stored.job_type,
             queue: stored.queue,
+            queue_set: stored.queue_set,
+            takes_signals: stored.takes_signals != 0,
+            cancelled_run: (stored.cancelled_run > 0).then_some(stored.cancelled_run),
             limit: stored.limit_id,
             state: stored.state,
             errors,
@@ -279,13 +291,16 @@ impl JobRow {
             limit_id: self.limit.map(|id| id.to_string()).unwrap_or_default(),
             enqueued_at: self.enqueued_at,
             started_at: self.started_at.unwrap_or(0),
+            queue_set: &self.queue_set,
+            takes_signals: i64::from(self.takes_signals),
+            cancelled_run: self.cancelled_run.unwrap_or(0),
         }
     }
 }
 
 /// Returns the id of the row that a job uses if the row with its id has another owner.
-pub(crate) fn spare_row_id(job_id: Uuid, scope: Option<&str>, owner: Owner<'_>, job_type: &str) -> Uuid {
-    let name = format!("{}\0{}\0{job_type}", owner_column(scope), owner.set_name());
+pub(crate) fn spare_row_id(job_id: Uuid, scope: Option<&str>, set_name: &str, job_type: &str) -> Uuid {
+    let name = format!("{}\0{set_name}\0{job_type}", owner_column(scope));
     Uuid::new_v5(&job_id, name.as_bytes())
 }
 

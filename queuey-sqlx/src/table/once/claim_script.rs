@@ -63,7 +63,7 @@ impl ClaimScript<'_> {
 fn insert_claims(rows: &[OwnRow<'_>], deadline: i64) -> String {
     format!(
         "insert into queuey_once (name, token, job_id, expires_at) select {} where NOW_MS <= {deadline} \
-         on conflict do nothing returning NOW_MS, name, job_id, token, expires_at, queues, due_at;",
+         on conflict do nothing returning NOW_MS, name, job_id, token, expires_at, queues, queue_set, due_at;",
         own_values(rows)
     )
 }
@@ -72,12 +72,12 @@ fn insert_claims(rows: &[OwnRow<'_>], deadline: i64) -> String {
 fn insert_marks(rows: &[OwnRow<'_>]) -> String {
     let details = rows[0].mark.unwrap_or_default();
     format!(
-        "insert into queuey_once (name, token, job_id, expires_at, scope, job_type, queues) values ({}, {}) \
-         on conflict (name) do update set (token, job_id, expires_at, scope, job_type, queues) = \
-         (excluded.token, excluded.job_id, excluded.expires_at, excluded.scope, excluded.job_type, excluded.queues) \
+        "insert into queuey_once (name, token, job_id, expires_at, scope, job_type, queues, queue_set) values ({}, {}) \
+         on conflict (name) do update set (token, job_id, expires_at, scope, job_type, queues, queue_set) = \
+         (excluded.token, excluded.job_id, excluded.expires_at, excluded.scope, excluded.job_type, excluded.queues, excluded.queue_set) \
          where queuey_once.expires_at <= NOW_MS;",
         own_values(rows),
-        join([details.scope, details.job_type, details.queues].map(constant)),
+        join([details.scope, details.job_type, details.queues, details.queue_set].map(constant)),
     )
 }
 

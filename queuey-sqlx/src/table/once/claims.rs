@@ -33,6 +33,7 @@ pub(crate) struct MarkDetails<'a> {
     pub(crate) scope: &'a str,
     pub(crate) job_type: &'a str,
     pub(crate) queues: &'a str,
+    pub(crate) queue_set: &'a str,
 }
 
 /// The holders of rows, including those that have expired.
@@ -62,6 +63,7 @@ async fn insert(tx: &mut Transaction<'_>, new: &[OwnRow<'_>], existing: Existing
             scope: mark.scope,
             job_type: mark.job_type,
             queues: mark.queues,
+            queue_set: mark.queue_set,
         }
     }));
     ONCE.insert(tx, &rows, existing).await

@@ -12,7 +12,7 @@ use crate::{
         bulk::{for_keys, one_of},
         constant, values,
     },
-    table::once::names::RowName,
+    table::{once::names::RowName, owner::KeyOwner},
 };
 
 /// The marks of a job that has succeeded, or was discarded or cancelled. They may not exist.
@@ -20,8 +20,8 @@ use crate::{
 pub(crate) struct EndedEffect {
     /// The first and the spare row for each name of the job's type.
     pub(crate) names: Vec<RowName>,
-    /// The queues that identify the job's queue set. A row with other queues may be that of another set, and stays.
-    pub(crate) queues: Arc<str>,
+    /// The job's queue set. A row with other queues may be that of another set, and stays.
+    pub(crate) owner: Arc<KeyOwner>,
     pub(crate) retention: Duration,
 }
 
@@ -71,11 +71,11 @@ pub(crate) async fn delete(tx: &mut Transaction<'_>, names: &[RowName]) -> Resul
 
 fn combine<'a>(ended: &[&'a EndedEffect]) -> Vec<Alike<'a>> {
     let mut ended = ended.to_vec();
-    ended.sort_by_key(|effect| (&effect.queues, effect.retention));
-    let runs = ended.chunk_by(|one, other| one.queues == other.queues && one.retention == other.retention);
+    ended.sort_by_key(|effect| (&effect.owner, effect.retention));
+    let runs = ended.chunk_by(|one, other| one.owner == other.owner && one.retention == other.retention);
     let alike = |run: &[&'a EndedEffect]| Alike {
         names: run.iter().flat_map(|effect| &effect.names).copied().collect(),
-        queues: &run[0].queues,
+        queues: &run[0].owner.queues,
         retention: run[0].retention,
     };
     runs.map(alike).collect()

@@ -7,7 +7,10 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{Dialect, MAX_ROWS, Transaction, Value, bulk::array, record, values},
-    table::once::{keys::Holder, names::RowName},
+    table::{
+        once::{keys::Holder, names::RowName},
+        owner::KeyOwner,
+    },
 };
 
 /// The rows from one name to another.
@@ -71,7 +74,7 @@ record! {
         job_id: Option<Uuid>,
         token: Option<Uuid>,
         left_ms: i64,
-        queues: String,
+        owner: KeyOwner,
         due_in_ms: Option<i64>,
         knocks: i64,
     }
@@ -107,10 +110,10 @@ async fn read_on_mysql(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach) -
         let bounds = spans.iter().cycle().take(count).flat_map(|span| [*span.start(), *span.end()]);
         let in_spans = Vec::from_iter(iter::repeat_n("name between ? and ?", count)).join(" or ");
         let sql = format!(
-            "(select name, job_id, token, expires_at - NOW_MS, queues, due_at - NOW_MS, {knocks} \
+            "(select name, job_id, token, expires_at - NOW_MS, queues, queue_set, due_at - NOW_MS, {knocks} \
              from queuey_once held force index (primary) where ({in_spans}) and expires_at > NOW_MS and {may_read} \
              limit {MAX_MYSQL_ROWS} {lock}) \
-             union all select '', '', '', if({IS_LENIENT_ON_MYSQL}, 1, 0), '', null, if({is_blind}, 1, 0)"
+             union all select '', '', '', if({IS_LENIENT_ON_MYSQL}, 1, 0), '', '', null, if({is_blind}, 1, 0)"
         );
         let found = tx.query(&sql, &Vec::from_iter(bounds.map(Value::from))).await?;
         if let Some(Found { left_ms: is_lenient, knocks: is_blind, .. }) = glance.add(found) {
@@ -137,16 +140,16 @@ async fn read_on_postgres(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach
     }
     // The subqueries hide the number of spans, for which the server would compile the query.
     let sql = format!(
-        "select name, job_id, token, expires_at - NOW_MS, queues, due_at - NOW_MS, {KNOCKS} \
+        "select name, job_id, token, expires_at - NOW_MS, queues, queue_set, due_at - NOW_MS, {KNOCKS} \
          from unnest((select ?::text[]), (select ?::text[])) span (low, high), lateral ( \
            select * from queuey_once where name between low and high and expires_at - NOW_MS > 0 \
            order by name limit {MAX_SPAN_ROWS}) held \
          where {may_read} \
-         union all select '', '', '', NOW_MS, {level}, null, 0 {sources}"
+         union all select '', '', '', NOW_MS, {level}, '', null, 0 {sources}"
     );
     let mut glance = Glance::default();
     let last = glance.add(tx.query(&sql, &values).await?);
-    let Some(Found { left_ms: now, queues: level, .. }) = last else {
+    let Some(Found { left_ms: now, owner: KeyOwner { queues: level, .. }, .. }) = last else {
         return Ok(glance);
     };
     glance.isolation = match &*level {
@@ -171,8 +174,8 @@ impl Glance {
     /// Adds the rows of a result, and returns the one without a name.
     fn add(&mut self, mut found: Vec<Found>) -> Option<Found> {
         let last = found.extract_if(.., |row| row.name.is_empty()).last();
-        for Found { name, job_id, token, left_ms, queues, due_in_ms, knocks } in found {
-            let holder = Holder { job_id: job_id.unwrap_or_default(), token, left_ms, queues, due_in_ms };
+        for Found { name, job_id, token, left_ms, owner, due_in_ms, knocks } in found {
+            let holder = Holder { job_id: job_id.unwrap_or_default(), token, left_ms, owner, due_in_ms };
             let seen = SeenKey { holder, is_knocked: knocks > 0 };
             self.rows.extend(RowName::of_text(&name).map(|name| (name, seen)));
         }

@@ -20,7 +20,7 @@ use crate::{
             ONCE,
             names::{RowName, Subject},
         },
-        owner::Owner,
+        owner::{KeyOwner, Owner},
     },
 };
 
@@ -64,8 +64,7 @@ record! {
         token: Option<Uuid>,
         /// Time until the row expires.
         left_ms: i64 = "expires_at - NOW_MS",
-        /// See [`Owner::queues`]. Empty for a row without details.
-        queues: String,
+        owner: KeyOwner = "queues, queue_set",
         /// Time until the job is due. `None` unless the key knows that.
         due_in_ms: Option<i64> = "due_at - NOW_MS",
     }
@@ -187,6 +186,7 @@ impl<'a> Key<'a> {
                 scope: details.subject.scope,
                 job_type: storable(details.subject.job_type, MAX_KEY_CHARACTERS),
                 queues: details.owner.queues(),
+                queue_set: details.owner.set.record(),
                 key_text: storable(key, MAX_KEY_CHARACTERS),
                 key_mode: details.mode.map_or("", |mode| mode.as_str()),
                 due_at: details.due_after.map_or(-1, millis),
@@ -214,8 +214,8 @@ impl<'a> Key<'a> {
 /// Does what [`Key::insert`] does for many rows in their order, with one statement of PostgreSQL.
 /// Returns the rows that were free or expired. All others are locked.
 pub(crate) async fn insert_all(tx: &mut Transaction<'_>, rows: &[&Key<'_>]) -> Result<BTreeSet<RowName>> {
-    const TEXTS: [&str; 8] =
-        ["name", "token", "job_id", "scope", "job_type", "queues", "key_text", "key_mode"];
+    const TEXTS: [&str; 9] =
+        ["name", "token", "job_id", "scope", "job_type", "queues", "queue_set", "key_text", "key_mode"];
     const TIMES: [&str; 3] = ["due_at", "latest_at", "expires_at"];
     if rows.is_empty() {
         return Ok(BTreeSet::new());
@@ -231,7 +231,7 @@ pub(crate) async fn insert_all(tx: &mut Transaction<'_>, rows: &[&Key<'_>]) -> R
     let names = [&TEXTS[..], &TIMES].concat();
     let sql = format!(
         "insert into queuey_once ({list}) \
-         select name, token, job_id, scope, job_type, queues, key_text, nullif(key_mode, ''), \
+         select name, token, job_id, scope, job_type, queues, queue_set, key_text, nullif(key_mode, ''), \
          NOW_MS + nullif(due_at, -1), NOW_MS + nullif(latest_at, -1), coalesce(NOW_MS + nullif(expires_at, 0), 0) \
          from unnest({}, {}) as new ({list}) {} returning name",
         join(TEXTS.map(|_| "?::text[]")),

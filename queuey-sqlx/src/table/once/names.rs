@@ -223,14 +223,17 @@ pub(crate) fn sorted_names<'a>(name: &'a str, aliases: &[&'a str]) -> Vec<&'a st
 
 #[cfg(test)]
 mod tests {
-    use queuey_core::{QueueConfig, QueueSet, store::QueueNames};
+    use queuey_core::{QueueConfig, QueueSet, store::SetIdentity};
 
     use super::*;
+    use crate::table::owner::KeyOwner;
 
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
     struct Mails;
 
     impl QueueSet for Mails {
+        const QUEUE_PREFIX: &'static str = "shop";
+
         fn all() -> &'static [Self] {
             &[Mails]
         }
@@ -248,7 +251,7 @@ mod tests {
         }
     }
 
-    const SHOP: Owner<'_> = Owner { queue: "shop.mails", set: QueueNames::of::<Mails>() };
+    const SHOP: Owner<'_> = Owner { queue: "shop.mails", set: SetIdentity::of::<Mails>() };
 
     #[test]
     fn stored_names_never_change() {
@@ -276,12 +279,17 @@ mod tests {
 
     #[test]
     fn a_set_owns_the_keys_of_its_prefix_and_of_its_former_queues() {
-        for queue in ["", "shop.mails", "shop.gone", "former", "store.mails\nshop.mails"] {
-            assert!(SHOP.owns(queue), "{queue}");
+        let key =
+            |queues: &str, queue_set: &str| KeyOwner { queues: queues.into(), queue_set: queue_set.into() };
+        for queues in ["", "shop.mails", "shop.gone", "former", "store.mails\nshop.mails"] {
+            assert!(SHOP.owns_key(&key(queues, "")), "{queues}");
         }
-        for queue in ["billing.mails", "shop", "shop.eu.mails", "mails"] {
-            assert!(!SHOP.owns(queue), "{queue}");
+        for queues in ["billing.mails", "shop", "shop.eu.mails", "mails"] {
+            assert!(!SHOP.owns_key(&key(queues, "")), "{queues}");
         }
-        assert!(!Owner { queue: "mails", ..SHOP }.owns("reports"));
+        assert!(!Owner { queue: "mails", ..SHOP }.owns("reports", ""));
+        assert!(SHOP.owns_key(&key("shop.gone.v2", "shop")));
+        // 0.2 has taken over these rows.
+        assert!(SHOP.owns_key(&key("shop.gone", "billing")) && !SHOP.owns_key(&key("billing.mails", "shop")));
     }
 }

@@ -12,10 +12,13 @@ use crate::{
         bulk::{for_keys, query_keys},
         record, values,
     },
-    table::once::{
-        claims,
-        claims::Holders,
-        names::{RowName, UNIQUE_NAMES},
+    table::{
+        once::{
+            claims,
+            claims::Holders,
+            names::{RowName, UNIQUE_NAMES},
+        },
+        owner::KeyOwner,
     },
 };
 
@@ -67,7 +70,7 @@ record! {
         name: RowName,
         job_id: Uuid,
         scope: String,
-        queues: String,
+        owner: KeyOwner = "queues, queue_set",
     }
 }
 
@@ -160,12 +163,6 @@ impl KeyLocks {
         }
         script += &for_keys(tx.dialect, "delete from queuey_once where name IN_KEYS", &released);
         tx.script(&script).await
-    }
-}
-
-impl Releasable {
-    pub(crate) fn queue(&self) -> &str {
-        self.queues.lines().next().unwrap_or_default()
     }
 }
 

@@ -32,7 +32,7 @@ const MYSQL: &str = include_str!("../../../../wire/golden/tables_1_mysql.sql");
 const WRITTEN_AT: i64 = 1_798_276_986_507;
 
 /// Returns the script of version 1 as users have it, and the present scripts of all versions.
-pub(crate) fn scripts() -> [&'static str; 7] {
+pub(crate) fn scripts() -> [&'static str; 8] {
     match DB::KIND {
         "postgres" => [
             POSTGRES,
@@ -42,6 +42,7 @@ pub(crate) fn scripts() -> [&'static str; 7] {
             Schema::postgres_v4(),
             Schema::postgres_v5(),
             Schema::postgres_v6(),
+            Schema::postgres_v7(),
         ],
         "sqlite" => [
             SQLITE,
@@ -51,6 +52,7 @@ pub(crate) fn scripts() -> [&'static str; 7] {
             Schema::sqlite_v4(),
             Schema::sqlite_v5(),
             Schema::sqlite_v6(),
+            Schema::sqlite_v7(),
         ],
         _ => [
             MYSQL,
@@ -60,6 +62,7 @@ pub(crate) fn scripts() -> [&'static str; 7] {
             Schema::mysql_v4(),
             Schema::mysql_v5(),
             Schema::mysql_v6(),
+            Schema::mysql_v7(),
         ],
     }
 }
@@ -154,13 +157,15 @@ pub(crate) async fn check_migrated(store: &Store<DB>) {
         ("limits", "places"),
         ("leaders", "relay"),
         ("limits", "paused_until"),
-        ("signals", "outcome"),
+        ("signals", "by_operator"),
+        ("jobs", "cancelled_run"),
+        ("once", "queue_set"),
     ];
     for (table, column) in columns {
         store.count(&format!("queuey_{table} where {column} is null")).await;
     }
     let versions = store.sql("select concat(version, '') from queuey_schema order by version").await;
-    assert_eq!(versions, ["1", "2", "3", "4", "5", "6"]);
+    assert_eq!(versions, ["1", "2", "3", "4", "5", "6", "7"]);
 }
 
 #[tokio::test]
@@ -190,12 +195,12 @@ async fn concurrent_and_repeated_migrations_keep_all_rows_keys_and_marks() {
 #[tokio::test]
 async fn the_scripts_keep_all_rows_keys_and_marks() {
     let store = Store::<DB>::without_tables().await;
-    let [released, first, second, third, fourth, fifth, sixth] = scripts();
+    let [released, first, second, third, fourth, fifth, sixth, seventh] = scripts();
     assert_eq!(first, released, "migration tools compare checksums");
     restore(&store).await;
     let before = dump(&store).await;
     // An earlier release runs its script at each start.
-    for script in [first, second, third, fourth, fifth, sixth, released] {
+    for script in [first, second, third, fourth, fifth, sixth, seventh, released] {
         store.sql(&format!("begin;\n{script}commit")).await;
     }
     check_migrated(&store).await;

@@ -38,14 +38,14 @@ async fn a_store_starts_on_the_printed_sql() {
     empty.sql(&cli.run(&print, 0).await.out).await;
     check_migrated(&empty).await;
     check_start(&empty, empty.pool.clone()).await;
-    for version in 1..6 {
+    for version in 1..7 {
         let store = with_version(version).await;
         store.sql(&cli.run(&format!("{print} --from {version}"), 0).await.out).await;
         check_migrated(&store).await;
         check_start(&store, store.pool.clone()).await;
     }
     assert_eq!(cli.json(&format!("{print} --from 3"), 0).await[0]["sql"], scripts()[4]);
-    assert_eq!(cli.run(&format!("{print} --from 6"), 0).await.out, "");
-    cli.run(&format!("{print} --from 7"), 2).await;
+    assert_eq!(cli.run(&format!("{print} --from 7"), 0).await.out, "");
+    cli.run(&format!("{print} --from 8"), 2).await;
     Cli::new(&empty.url).run("outbox migrate --from 3 --yes", 2).await;
 }

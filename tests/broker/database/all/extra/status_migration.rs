@@ -1,4 +1,4 @@
-//! Tables of versions 2 to 5, and their migration.
+//! Tables of versions 2 to 6, and their migration.
 
 use std::{
     cell::Cell,
@@ -48,7 +48,7 @@ async fn concurrent_migrations_from_version_2_keep_all_data_and_repeat_safely() 
 
 #[tokio::test]
 async fn the_tools_refuse_tables_of_each_earlier_version_with_the_command_that_migrates_them() {
-    for version in 0..6 {
+    for version in 0..7 {
         let store = with_version(version).await;
         let (cli, _) = Cli::with_broker(&store.url);
         for command in ["outbox", "outbox relay"] {

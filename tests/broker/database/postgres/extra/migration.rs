@@ -61,6 +61,7 @@ async fn the_script_finishes_beside_transactions_that_use_the_outbox_first() {
     write_during(&store, &[true; 8], async { drop(store.sql(Schema::postgres_v4()).await) }).await;
     store.sql(Schema::postgres_v5()).await;
     store.sql(Schema::postgres_v6()).await;
+    write_during(&store, &[true; 8], async { drop(store.sql(Schema::postgres_v7()).await) }).await;
     check_migrated(&store).await;
 }
 

@@ -109,7 +109,7 @@ async fn a_tenant_gets_its_own_tables_from_a_path_with_only_its_schema() {
 
 #[tokio::test]
 async fn the_relay_of_a_tenant_follows_no_leader_of_other_tables() {
-    let mut store = with_version(6).await;
+    let mut store = with_version(7).await;
     store.sql("create schema app").await;
     let tenant = connect_with(&store.url, "set search_path = app");
     sqlx::raw_sql(sqlx::AssertSqlSafe(scripts()[1..5].concat())).execute(&tenant).await.unwrap();
@@ -200,6 +200,7 @@ async fn the_repair_in_the_manual_keeps_the_held_jobs_and_the_keys_of_both_schem
     for (first, key) in [(0, "hidden"), (6, "visible")] {
         if key == "visible" {
             split(&mut database).await;
+            migrate(&database.pool).await.unwrap();
             // A sweep deletes the keys whose held jobs are hidden.
             database.sql("delete from queuey_limits").await;
         }
@@ -243,7 +244,7 @@ async fn the_repair_in_the_manual_keeps_the_held_jobs_and_the_keys_of_both_schem
 
 #[tokio::test]
 async fn a_role_without_ddl_rights_starts_on_tables_without_recorded_versions() {
-    let store = with_version(6).await;
+    let store = with_version(7).await;
     store.sql("delete from queuey_schema").await;
     let limited = connect_limited(&store).await;
     check_start(&store, limited.clone()).await;

@@ -1,0 +1,1 @@
+alter table queuey_signals add if not exists by_operator bigint not null default 0;
