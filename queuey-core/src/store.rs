@@ -10,12 +10,14 @@
 //! All stored times come from the database. Only the times inside an envelope come from [`now_ms`]. A database inside
 //! the process follows [`paused_now_ms`], so that tests on tokio's paused clock work.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{future::pending, panic::resume_unwind, time::Duration};
 
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
+use tokio::sync::mpsc::error::SendError;
 
 use crate::{
-    EnqueueOptions, Envelope, Job, JobContext, JobError, JobErrorKind, Next, handler::context::RunOutput,
+    EnqueueOptions, Envelope, Job, JobContext, JobError, JobErrorKind, Next, Signalled,
+    envelope::find_change, handler::context::RunOutput,
 };
 pub use crate::{
     clock::{now_ms, paused_now_ms},
@@ -28,8 +30,9 @@ pub use crate::{
         tracked::mark_tracked,
     },
     handler::{
+        effect_calls::{EffectCalls, MarkPlace},
         extract::{HandlerArg, Source, States},
-        job_error::{CancelledWith, cancelled, held, postponed, requeue_after},
+        job_error::{CancelledWith, cancelled, held, leave_to_other_worker, postponed, requeue_after},
         layer::{StoreLayer, StorePool},
         required_layers::LayerRequirement,
         tracking::{ProblemReporter, Tracking},
@@ -38,7 +41,7 @@ pub use crate::{
         is_name_of,
         payload::read_payload,
         queues_of,
-        signals::SignalsOf,
+        signals::{SignalsOf, UnreadSignal, read_signal},
         uniqueness::{NotUnique, UNIQUE_METADATA, UNTIL_STARTED_METADATA, unique_key},
     },
     monitoring::health::{CheckReporter, HealthCheck},
@@ -72,21 +75,38 @@ pub fn aliases(ctx: &JobContext) -> &'static [&'static str] {
     ctx.aliases
 }
 
-/// Makes a context and its later clones remember [`note_effect_mark`].
-pub fn watch_effect_mark(ctx: &mut JobContext) {
-    ctx.has_effect_mark.get_or_insert_default();
+/// Calls `access` with the calls for the mark of the run's effect. Returns `None` after the run, and in a unit test.
+pub fn effect_calls<T>(ctx: &JobContext, access: impl FnOnce(&mut EffectCalls) -> T) -> Option<T> {
+    ctx.access_effect_calls(access)
 }
 
-/// Tells the layers that the handler has asked for the mark of its effect.
-pub fn note_effect_mark(ctx: &JobContext) {
-    if let Some(has_mark) = &ctx.has_effect_mark {
-        has_mark.store(true, Relaxed);
+/// Ends the run of a job with signals: the worker drops the handler, and the layers get `error` as its result. The call never
+/// returns to a running handler. Any other caller, such as a layer, gets the error back.
+pub async fn end_run(ctx: &JobContext, error: JobError) -> JobError {
+    let Some(endings) = tracking(ctx).and_then(|tracking| tracking.endings.get()) else { return error };
+    if let Err(SendError(error)) = endings.send(error) {
+        return error;
     }
+    endings.closed().await;
+    // Only a task or a thread that the handler has spawned gets here. It would otherwise stay in memory for ever.
+    if cfg!(panic = "unwind") {
+        resume_unwind(Box::new("the run of the job has ended"));
+    }
+    pending().await
 }
 
-/// Returns `true` after [`note_effect_mark`], if the context is [watched](watch_effect_mark).
-pub fn has_effect_mark(ctx: &JobContext) -> bool {
-    ctx.has_effect_mark.as_ref().is_some_and(|has_mark| has_mark.load(Relaxed))
+/// Serializes a signal.
+///
+/// # Errors
+///
+/// Fails if the value would arrive as another, or not at all.
+pub fn write_signal<J: Signalled>(signal: &J::Signal) -> serde_json::Result<String> {
+    let json = to_raw_value(signal)?;
+    serde_json::from_str::<J::Signal>(json.get())?;
+    match find_change(signal, &json) {
+        Some(why) => Err(serde::ser::Error::custom(why)),
+        None => Ok(json.get().to_owned()),
+    }
 }
 
 /// Returns `true` if the layer that got `next` is the first of its worker.

@@ -8,7 +8,7 @@ use queuey_core::{
         Erasure, FinishedJob, FollowUpStatus, HeldKey, KeyFilter, LimitedKey, OutboxSurvey, OutboxTables,
         RowFilter, StateCounts, StoredRow, TablesReply,
     },
-    status::{GroupStatus, JobFilter, JobPage, JobState, SignalReceipt, Status, WaitStatus},
+    status::{GroupStatus, JobFilter, JobPage, SignalReceipt, Status, WaitStatus},
     store::{KeyLimit, readdress, sql_millis},
 };
 use serde_json::value::RawValue;
@@ -26,6 +26,7 @@ use crate::{
             overview::{add_waits, fullest_keys, key_of_job, keys_named},
             upkeep::{resume_key, set_limit},
         },
+        duplicates::effects::shorten_marks,
         signals,
         status::{
             adding::for_each_tracked, change::Change, identity::Identity, reading::StatusReader,
@@ -234,11 +235,9 @@ impl<DB: Database> OutboxTables for Tables<DB> {
             let found = self.reader().view_of_any_type(id, self.scope.is_some()).await?;
             let Some(job) = found else { return Ok(None) };
             let address = signals::Address::of_status(&job.row, name)?;
-            if job.row.state.is_final() && job.row.state != JobState::Dead {
-                return Ok(Some(SignalReceipt::Ended));
-            }
+            let signal = signals::Signal { json: value.get(), is_by_operator: true };
             let sending = reply_of!(self, Mode::WRITE, |tx, _| async {
-                let receipt = address.send(tx, value.get()).await?;
+                let receipt = address.send(tx, signal).await?;
                 outbox::notify_relays(tx).await.map(|()| Some(receipt))
             });
             sending.await
@@ -381,6 +380,7 @@ async fn delete_row(tx: &mut Transaction<'_>, scope: Option<&str>, row: i64) -> 
         if release_key(tx, JobKey::of(job).map(|key| key.name), job.job_id).await?.is_none() {
             return Ok(None);
         }
+        shorten_marks(tx, scope, &[job], Terms::OUTSIDE_WORKER.retention).await?;
         for_each_tracked(job, |job, _| {
             // `Remove` takes the row of a job that has run for a duplicate, but a job returns there to wait for a signal.
             let change = if job.signal_wait().is_some() { end_of(job) } else { Change::Remove };

@@ -58,7 +58,8 @@ impl Envelope {
         self.set_field(STARTED, true);
     }
 
-    pub(crate) fn has_started(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_started(&self) -> bool {
         self.attempt > 1 || self.deferrals > 0 || self.replays > 0 || self.is_marked_started()
     }
 

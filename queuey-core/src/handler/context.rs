@@ -7,7 +7,7 @@ use std::{
     collections::BTreeMap,
     fmt,
     future::Future,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -17,7 +17,7 @@ use serde_json::value::RawValue;
 use tokio::{sync::watch, time::Instant};
 use uuid::Uuid;
 
-use super::tracking::Tracking;
+use super::{effect_calls::EffectCalls, tracking::Tracking};
 use crate::{
     AttemptError, BoxFuture, Envelope, Job, QueueSet, monitoring::observe::Subject,
     queue::application::Application, signal::Signal,
@@ -83,8 +83,8 @@ pub struct JobContext {
     pub(crate) tracking: Option<Arc<Tracking>>,
     /// `None` unless a worker with layers runs the job.
     pub(crate) application: Option<Arc<Application>>,
-    /// True once the handler has asked for the mark of its effect. `None` unless a layer watches for that.
-    pub(crate) has_effect_mark: Option<Arc<AtomicBool>>,
+    /// True if the message shows that the job may have started, whatever its counters say.
+    pub(crate) is_repeat: bool,
     pub(crate) signals: CancelSignals,
 }
 
@@ -129,6 +129,10 @@ pub(crate) trait CancelSource: Send + Sync {
 
     /// Calls `access` with the envelope and the output of the run with this number, unless the run has ended.
     fn access_output(&self, run: u64, access: &mut OutputAccess<'_>);
+
+    /// Calls `access` with the calls of the run with this number, unless the run has ended. A unit test keeps none, because one
+    /// context may stand for several runs there.
+    fn access_effect_calls(&self, _run: u64, _access: &mut dyn FnMut(&mut EffectCalls)) {}
 
     /// Frees the slot of the run with this number, unless the run has ended.
     fn free_slot(&self, _run: u64) {}
@@ -235,7 +239,7 @@ impl JobContext {
             payload: None,
             tracking: None,
             application: None,
-            has_effect_mark: None,
+            is_repeat: false,
             signals: CancelSignals::new(Arc::new(TestRun::default()), 0),
         }
     }
@@ -269,7 +273,7 @@ impl JobContext {
             payload: None,
             tracking: None,
             application: None,
-            has_effect_mark: None,
+            is_repeat: false,
             signals,
         }
     }
@@ -290,6 +294,15 @@ impl JobContext {
         let mut result = None;
         source
             .access_output(*run, &mut |job, output| result = access.take().map(|access| access(job, output)));
+        result
+    }
+
+    /// Calls `access` with this run's calls for the mark of its effect. Returns `None` after the run, and in a unit test.
+    pub(crate) fn access_effect_calls<T>(&self, access: impl FnOnce(&mut EffectCalls) -> T) -> Option<T> {
+        let (source, run) = self.signals.source.as_ref()?;
+        let mut access = Some(access);
+        let mut result = None;
+        source.access_effect_calls(*run, &mut |calls| result = access.take().map(|access| access(calls)));
         result
     }
 
@@ -326,6 +339,12 @@ impl JobContext {
     #[must_use]
     pub fn with_replays(self, replays: u32) -> Self {
         Self { replays, ..self }
+    }
+
+    /// Makes [`may_have_run`](Self::may_have_run) return `true`, as after a shutdown, which changes no counter.
+    #[must_use]
+    pub fn with_earlier_run(self) -> Self {
+        Self { is_repeat: true, ..self }
     }
 
     /// Sets the priority of the delivery. Default: 0.
@@ -392,6 +411,17 @@ impl JobContext {
     /// because of a fatal error or `give_up_after`.
     pub fn is_last_attempt(&self) -> bool {
         self.attempt >= self.max_attempts
+    }
+
+    /// Returns `true` if an earlier run of this job may have begun, so that its effects may exist. That covers retries, deferrals,
+    /// replays, crashes, requeues and waits for a signal. It also covers a shutdown, which changes none of the counters.
+    ///
+    /// After `false`, no earlier run of a [tracked](crate::status::Tracked) job has begun within the retention of its status. Of any other
+    /// job, the broker can have a second message, for example after an unconfirmed publish. That duplicate can return `false` too.
+    pub fn may_have_run(&self) -> bool {
+        let is_counted = self.attempt > 1 || self.deferrals > 0 || self.redeliveries > 0 || self.replays > 0;
+        let is_recorded = self.tracking.as_ref().is_some_and(|it| it.has_earlier_run.load(Relaxed));
+        is_counted || self.is_repeat || is_recorded
     }
 
     /// Waits until the job should stop, and returns the reason.

@@ -6,6 +6,7 @@ use crate::{Breaker, Job, JobContext, JobError, JobResult, RetryPolicy};
 
 pub(crate) mod job_error;
 pub(crate) mod tracking;
+pub(crate) mod effect_calls;
 pub(crate) mod context;
 pub(crate) mod blocking;
 pub(crate) mod batch;

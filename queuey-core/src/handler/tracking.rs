@@ -11,10 +11,10 @@ use std::{
 
 use parking_lot::Mutex;
 use serde_json::value::RawValue;
-use tokio::time::Instant;
+use tokio::{sync::mpsc, time::Instant};
 
 use crate::{
-    Check, Envelope, clock,
+    Check, Envelope, JobError, clock,
     control::{Problem, ProblemKind},
     envelope::key_limit::KeyLimit,
     signal::Signal,
@@ -47,8 +47,11 @@ pub struct Tracking {
     pub(crate) is_superseded: AtomicBool,
     pub(crate) lacks_permit: AtomicBool,
     pub(crate) may_have_run: AtomicBool,
+    pub(crate) has_earlier_run: AtomicBool,
     is_stored: AtomicBool,
     pub(crate) key_pause: OnceLock<(Duration, String)>,
+    /// The way to end a handler with signals. It is set when that handler starts, and closes with its end.
+    pub(crate) endings: OnceLock<mpsc::UnboundedSender<JobError>>,
     displaced: OnceLock<Arc<Signal>>,
     at_end: OnceLock<fn(&Tracking)>,
     ended_as: OnceLock<JobState>,
@@ -73,8 +76,10 @@ impl Tracking {
             is_superseded: AtomicBool::new(false),
             lacks_permit: AtomicBool::new(false),
             may_have_run: AtomicBool::new(false),
+            has_earlier_run: AtomicBool::new(false),
             is_stored: AtomicBool::new(false),
             key_pause: OnceLock::new(),
+            endings: OnceLock::new(),
             displaced: OnceLock::new(),
             at_end: OnceLock::new(),
             ended_as: OnceLock::new(),
@@ -122,6 +127,11 @@ impl Tracking {
     /// Keeps a requeued job from expiring, because its status may say that it has started.
     pub fn mark_recorded(&self) {
         self.may_have_run.store(true, Relaxed);
+    }
+
+    /// Records that the job's status has counted a run before this one.
+    pub fn mark_earlier_run(&self) {
+        self.has_earlier_run.store(true, Relaxed);
     }
 
     /// Resolves the run's [`cancelled`](crate::JobContext::cancelled) with [`Displaced`](crate::Cancelled::Displaced).

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use serde_ignored::Path;
 use serde_json::Value;
 
@@ -27,13 +27,21 @@ pub fn read_payload<J: DeserializeOwned>(text: &str) -> serde_json::Result<J> {
 
 /// Deserializes like [`read_payload`]. Also returns the name of a field whose value the job lacks, unless its type may drop that.
 pub(crate) fn read_with_dropped<J: Job>(text: &str) -> serde_json::Result<(J, Option<String>)> {
-    let (job, mut ignored) = read_with_ignored::<J>(text)?;
-    ignored.retain(|field| !J::IGNORED_FIELDS.contains(&field.as_str()));
+    read_dropping(text, J::IGNORED_FIELDS)
+}
+
+/// Does the same for any type, which may drop the fields `may_drop`.
+pub(super) fn read_dropping<T: Serialize + DeserializeOwned>(
+    text: &str,
+    may_drop: &[&str],
+) -> serde_json::Result<(T, Option<String>)> {
+    let (value, mut ignored) = read_with_ignored::<T>(text)?;
+    ignored.retain(|field| !may_drop.contains(&field.as_str()));
     if ignored.is_empty() {
-        return Ok((job, None));
+        return Ok((value, None));
     }
-    let dropped = find_dropped(ignored, text, &serde_json::to_string(&job)?);
-    Ok((job, dropped))
+    let dropped = find_dropped(ignored, text, &serde_json::to_string(&value)?);
+    Ok((value, dropped))
 }
 
 /// Describes a field that a job type lacks, with the key that lets the type drop it.

@@ -20,6 +20,7 @@ impl<Q: QueueSet> Producer<Q> {
     ///
     /// A producer [with a tracker](Self::with_tracker) frees the job's unique key before it returns, unless the key is
     /// locked or the database is down. Otherwise the workers do that. The outbox of the same store takes the key regardless.
+    /// Under the same conditions, no signal for the job counts after the call, even if no worker runs.
     ///
     /// A running batch handler sees the cancellation only in that job's context. On an ordered queue, the
     /// key's next job runs without waiting for the cancelled job's retry delay. `assert_settled!` sees a
@@ -75,7 +76,7 @@ impl<Q: QueueSet> Producer<Q> {
             if let Some(((tracker, set), records)) = tracked
                 && let Err(error) = tracker.record_cancelled(set, &records).await
             {
-                warn!(%error, "cannot free the unique keys of cancelled jobs; the workers will free them");
+                warn!(%error, "cannot free the unique keys of cancelled jobs, or end their waits for signals; the workers will do that");
             }
             Ok(())
         })

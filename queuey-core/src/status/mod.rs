@@ -44,7 +44,8 @@ pub trait Track: Send + Sync + 'static {
         jobs: &'a [&'a Envelope],
     ) -> BoxFuture<'a, Result<(), BoxError>>;
 
-    /// Frees the unique keys of the jobs of a queue set that the producer has just cancelled. Does nothing by default.
+    /// Frees the unique keys of the jobs of a queue set that the producer has just cancelled, and ends those that take signals.
+    /// Does nothing by default.
     fn record_cancelled<'a>(
         &'a self,
         queues: SetIdentity,

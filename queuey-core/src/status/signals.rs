@@ -10,8 +10,7 @@ use serde::Serialize;
 pub enum SignalReceipt {
     /// The job has waited under this name, and now continues with the value.
     Woken,
-    /// No job waits under this name yet. The value is kept, and a later wait returns it at once. The job may also be unknown, or
-    /// have ended without this wait.
+    /// The job has yet to wait under this name. The value is kept, and a later wait returns it at once.
     Kept,
     /// The value replaces one that the handler couldn't read.
     Replaced,
@@ -19,12 +18,17 @@ pub enum SignalReceipt {
     AlreadySignalled,
     /// The deadline has passed first.
     TimedOut,
-    /// The job was cancelled or removed during the wait.
+    /// The job has succeeded, or was discarded, cancelled or removed.
     Ended,
+    /// The job is a dead letter. Nothing is kept, so send the signal again once a replay has started.
+    Dead,
+    /// The id has no status: it is wrong, its job has ended more than a retention ago, or its job is yet to be enqueued. For that
+    /// last case, the value is kept for a week, and the job's wait returns it.
+    Unknown,
 }
 
 impl SignalReceipt {
-    /// Returns `true` if the value is the outcome of the wait.
+    /// Returns `true` if the job has yet to end, and the value is the outcome of its wait.
     pub const fn has_counted(self) -> bool {
         matches!(self, Self::Woken | Self::Kept | Self::Replaced)
     }

@@ -17,7 +17,10 @@ use tokio::{
 
 use crate::{
     BoxFuture, Cancelled, Delivery, clock,
-    handler::context::{CancelSignals, CancelSource, OutputAccess, RunOutput, ThreadGuard},
+    handler::{
+        context::{CancelSignals, CancelSource, OutputAccess, RunOutput, ThreadGuard},
+        effect_calls::EffectCalls,
+    },
     observe::Subject,
     permits::guard::CallGuard,
     signal::Signal,
@@ -117,6 +120,7 @@ pub(crate) struct RunningAttempt {
     pub(crate) output: Option<Box<RunOutput>>,
     /// `None` unless the handler has started a thread that the attempt has yet to wait for.
     pub(crate) threads: Option<Box<AttemptThreads>>,
+    pub(crate) effect_calls: EffectCalls,
 }
 
 impl InFlight {
@@ -193,6 +197,12 @@ impl CancelSource for InFlight {
     fn access_output(&self, run: u64, access: &mut OutputAccess<'_>) {
         if let Some(attempt) = self.attempt_of(run).as_deref_mut() {
             access(attempt.delivery.envelope(), &mut attempt.output);
+        }
+    }
+
+    fn access_effect_calls(&self, run: u64, access: &mut dyn FnMut(&mut EffectCalls)) {
+        if let Some(mut attempt) = self.attempt_of(run) {
+            access(&mut attempt.effect_calls);
         }
     }
 

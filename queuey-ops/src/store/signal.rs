@@ -101,10 +101,12 @@ pub fn describe_receipt(receipt: SignalReceipt) -> String {
     let reason = match receipt {
         SignalReceipt::Woken => ", and the job continues",
         SignalReceipt::Kept => ": no wait has its name yet, so it is kept for a later one",
-        SignalReceipt::Replaced => ": it replaces the unreadable value from the job's next attempt on",
+        SignalReceipt::Replaced => ": it replaces the unreadable value from the job's next run on",
         SignalReceipt::AlreadySignalled => ", because an earlier signal stands",
         SignalReceipt::TimedOut => ", because the deadline has passed",
         SignalReceipt::Ended => ", because the job has ended",
+        SignalReceipt::Dead => ", because the job is a dead letter",
+        SignalReceipt::Unknown => ", because the job has no status",
         _ => "",
     };
     format!("{verdict}{reason}")

@@ -60,6 +60,11 @@ impl Pool {
         sqlx::Transaction::begin(connection, statement.map(sqlx::SqlStr::from_static)).await
     }
 
+    /// Returns a number that only the handles of this pool have.
+    pub(crate) fn identity(&self) -> usize {
+        self.supply.connections.identity()
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.supply.connections.is_closed()
     }
@@ -159,6 +164,12 @@ impl Pool {
             return self.clone();
         }
         Pool { supply: self.supply.outside(), reuse: Reuse::Close, ..self.clone() }
+    }
+
+    /// Returns a handle on the one connection outside the pool that [blind](super::blind) transactions share for their reads. A
+    /// second connection of the pool could be waited for by all who hold one.
+    pub(crate) fn beside(&self) -> Self {
+        Pool { supply: self.supply.beside(), need: Need::Urgent, reuse: Reuse::Return }
     }
 
     /// Waits for a connection. A caller that `is_patient` keeps its turn at an exhausted pool for as long as the pool allows.

@@ -4,7 +4,7 @@
 //! word, and ignores the connections that become idle meanwhile.
 
 use std::{
-    sync::{Arc, Weak},
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 
@@ -30,6 +30,9 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Shortest time between two closings of the idle connections. The application may still be reading from a standby.
 const CLOSING_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Time after which the connection [beside](Supply::beside) a pool is closed if no caller has needed it.
+const BESIDE_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// The supply of each pool that this crate uses.
 static SUPPLIES: Mutex<Vec<Weak<Supply>>> = Mutex::new(Vec::new());
 
@@ -53,6 +56,7 @@ pub(super) struct Supply {
     upkeep: Arc<()>,
     /// Reference count of the workers that have found all connections occupied by the application.
     pub(super) occupied: Arc<()>,
+    beside: OnceLock<Arc<Supply>>,
 }
 
 impl Supply {
@@ -71,7 +75,13 @@ impl Supply {
 
     /// Returns the supply of a further pool with one connection.
     pub(super) fn outside(&self) -> Arc<Self> {
-        Self::new(self.connections.outside(), self.watcher.clone())
+        Self::new(self.connections.outside(None), self.watcher.clone())
+    }
+
+    /// Returns the same such supply to each caller. It keeps its connection while that is in use.
+    pub(super) fn beside(&self) -> Arc<Self> {
+        let open = || Self::new(self.connections.outside(Some(BESIDE_IDLE_TIMEOUT)), self.watcher.clone());
+        self.beside.get_or_init(open).clone()
     }
 
     fn new(connections: Arc<dyn AnyPool>, watcher: Arc<Watcher>) -> Arc<Self> {
@@ -82,6 +92,7 @@ impl Supply {
             demand: Mutex::default(),
             upkeep: Arc::default(),
             occupied: Arc::default(),
+            beside: OnceLock::new(),
         })
     }
 

@@ -9,6 +9,7 @@ use crate::{
     Result,
     database::{LockWait, MAX_ROWS, Mode, Pool, Transaction, transact},
     feature::{
+        duplicates::effects::shorten_marks,
         status::{
             change::{CHAIN_ENDED, Change, Ending, imported_at},
             identity::Identity,
@@ -55,7 +56,9 @@ async fn end_jobs(tx: &mut Transaction<'_>, scope: Option<&str>, jobs: &[Delayed
     if !rows.is_empty() {
         outbox::delete(tx, &rows).await?;
     }
-    end_statuses(tx, scope, Vec::from_iter(ending().map(|(job, _)| job))).await?;
+    let ending = Vec::from_iter(ending().map(|(job, _)| job));
+    shorten_marks(tx, scope, &ending, Terms::OUTSIDE_WORKER.retention).await?;
+    end_statuses(tx, scope, ending).await?;
     Ok(ended)
 }
 

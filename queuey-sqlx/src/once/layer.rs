@@ -6,16 +6,16 @@ use queuey_core::{
     BoxFuture, DeadLetter, Envelope, JobContext, JobError, JobErrorKind, JobResult, Layer, Next,
     store::{
         Application, Cancellation, CancelledWith, StoreLayer, StorePool, Tracking, aliases, application,
-        cancelled, free_slot, has_effect_mark, is_outermost, requeue_after, tracking, watch_effect_mark,
+        cancelled, effect_calls, free_slot, is_outermost, requeue_after, tracking,
     },
 };
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 use uuid::Uuid;
 
-use super::{DEFAULT_LEASE, ORDERED_LEASE, may_have_run};
+use super::{DEFAULT_LEASE, ORDERED_LEASE};
 use crate::{
-    Result,
+    Error, Result,
     database::{Database, LockWait, Mode, transact},
     feature::{
         counters::count_once,
@@ -58,8 +58,7 @@ struct OnceRows {
 }
 
 impl<DB: Database> Layer for Once<DB> {
-    async fn call(&self, mut ctx: JobContext, next: Next) -> JobResult {
-        watch_effect_mark(&mut ctx);
+    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
         if self.needs_claim(&ctx) {
             // The boxes keep the futures of running jobs small.
             return Box::pin(self.run_claimed(&ctx, next)).await;
@@ -177,17 +176,18 @@ impl<DB: Database> Once<DB> {
 
     async fn run_unclaimed(&self, ctx: &JobContext, next: Next) -> JobResult {
         let Some((tracking, key)) = tracking(ctx).zip(JobKey::of_running(ctx)) else {
-            return next.run(ctx.clone()).await;
+            return run_checked(ctx, next).await;
         };
         tracking.exclude_redeliveries(self.lease_of(ctx));
-        let result = RUNNING_JOB.scope(key.job_id, async { next.run(ctx.clone()).await }).await;
+        let result = RUNNING_JOB.scope(key.job_id, run_checked(ctx, next)).await;
         self.note_replacement(Some(key), &result);
         result
     }
 
     /// Returns the marks of the effect of a finished job, or `None` if it has none.
     fn effect_of_run(&self, ctx: &JobContext) -> Option<EndedEffect> {
-        if has_effect_mark(ctx) || may_have_run(ctx) { self.ended_effect(ctx) } else { None }
+        let has_asked = effect_calls(ctx, |calls| !calls.is_empty()) == Some(true);
+        if has_asked || ctx.may_have_run() { self.ended_effect(ctx) } else { None }
     }
 
     /// Shortens marks without delaying their job. After a failure, they are only kept longer.
@@ -383,9 +383,18 @@ fn own_key(ctx: &JobContext) -> Option<JobKey> {
 async fn run_inner_layers(ctx: &JobContext, next: Next) -> JobResult {
     count_once(ctx.job_type, "claimed");
     let is_outermost = is_outermost(&next);
-    let result = RUNNING_JOB.scope(ctx.job_id, async { next.run(ctx.clone()).await }).await;
+    let result = RUNNING_JOB.scope(ctx.job_id, run_checked(ctx, next)).await;
     if is_outermost && is_finished(&result) {
         free_slot(ctx);
+    }
+    result
+}
+
+/// Runs the inner layers. Fails a run that has skipped a second effect, whatever its handler has done with that error.
+async fn run_checked(ctx: &JobContext, next: Next) -> JobResult {
+    let result = next.run(ctx.clone()).await;
+    if effect_calls(ctx, |calls| calls.has_mistake()) == Some(true) {
+        return Err(Error::SecondEffect.into());
     }
     result
 }

@@ -11,8 +11,7 @@ use std::{
 use parking_lot::Mutex;
 use queuey_core::{
     Job, JobContext, QueueSet,
-    events::BODY_HASH_KEY,
-    store::{SetIdentity, aliases, application, note_effect_mark, read_payload},
+    store::{MarkPlace, SetIdentity, aliases, application, effect_calls, read_payload},
 };
 use tokio::time::Instant;
 
@@ -23,9 +22,9 @@ use crate::{
         counters::describe,
         duplicates::{
             batch::{ClaimRequest, ClaimStorage},
+            effects::qualify,
             owned::OwnedKey,
         },
-        group::GENERATION_METADATA,
         unique::release::Releaser,
     },
     once::failures::Failures,
@@ -219,13 +218,12 @@ impl<DB: Database> Once<DB> {
 
     pub(crate) async fn mark_effect(&self, tx: &mut Transaction<'_>, ctx: &JobContext) -> Result<Begun> {
         let identity = self.identify(ctx, || ctx.job_id.to_string())?;
-        note_effect_mark(ctx);
         let own = identity.of_own_effect(ctx);
         let lifetime = self.retention.max(REPLAY_WINDOW);
         let mut is_done = false;
         for subject in self.subjects(&own, ctx) {
             let mark = OwnedKey::new(Purpose::Effect, subject, own.owner, ctx.job_id, lifetime);
-            is_done |= if may_have_run(ctx) {
+            is_done |= if ctx.may_have_run() {
                 mark.acquire(tx).await?.holder.is_some()
             } else {
                 !mark.acquire_mark(tx, self.retention).await?
@@ -237,6 +235,10 @@ impl<DB: Database> Once<DB> {
                     OwnedKey::new(Purpose::Effect, subject, identity.owner, ctx.job_id, self.retention);
                 is_done |= mark.acquire(tx).await?.holder.is_some();
             }
+        }
+        let place = MarkPlace { pool: self.pool.identity(), scope: self.scope.clone() };
+        if effect_calls(ctx, |calls| calls.record(place, is_done)) == Some(false) {
+            return Err(Error::SecondEffect);
         }
         Ok(if is_done { Begun::AlreadyDone } else { Begun::First })
     }
@@ -260,7 +262,7 @@ impl<DB: Database> Once<DB> {
         let set = own.map(|(owner, _)| owner.set).or(application(ctx).map(|it| it.queues));
         let owner = Owner { queue: ctx.queue, set: set.unwrap_or(SetIdentity::UNKNOWN) };
         let Some((_, read)) = own.or(known.last()) else {
-            return Ok(DuplicateKey { key: qualify(by_id(), ctx), owner, is_by_id: true });
+            return Ok(DuplicateKey { key: qualify(by_id(), &ctx.metadata), owner, is_by_id: true });
         };
         let key = read(ctx.raw_payload().ok_or(Error::MissingLayer { job })?)
             .ok_or(Error::UnreadableKey { job })?;
@@ -284,21 +286,10 @@ impl DuplicateKey {
     fn of_own_effect(&self, ctx: &JobContext) -> Self {
         let key = match self.is_by_id {
             true => self.key.clone(),
-            false => qualify(format!("{}/{}", ctx.job_id, self.key), ctx),
+            false => qualify(format!("{}/{}", ctx.job_id, self.key), &ctx.metadata),
         };
         DuplicateKey { key, owner: self.owner, is_by_id: true }
     }
-}
-
-/// Appends the parts in which jobs with the same derived id differ.
-fn qualify(id: String, ctx: &JobContext) -> String {
-    let parts = [BODY_HASH_KEY, GENERATION_METADATA].into_iter().filter_map(|it| ctx.metadata.get(it));
-    parts.fold(id, |id, part| format!("{id}/{part}"))
-}
-
-/// Returns `true` if the job's counters allow for an earlier run.
-fn may_have_run(ctx: &JobContext) -> bool {
-    ctx.attempt > 1 || ctx.deferrals > 0 || ctx.redeliveries > 0 || ctx.replays > 0
 }
 
 impl<DB: Database> fmt::Debug for Once<DB> {

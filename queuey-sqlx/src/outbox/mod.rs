@@ -15,15 +15,16 @@ use queuey_core::{
     propagator::Propagator,
     status::SignalReceipt,
     store::SCOPE_METADATA,
-    store::{Hooks, LayerRequirement},
+    store::{Hooks, LayerRequirement, write_signal},
 };
 use uuid::Uuid;
 
 use crate::{
     Result,
-    database::Transaction,
+    database::{Pool, Transaction},
     feature::{
-        signals::Address,
+        signals::{Signal, may_have_woken},
+        status::recipient::address_of,
         unique::{cancelled::OwnCancellations, options::UniqueJob},
     },
     table::outbox::{notify_relays, selection::EVENT_LABEL},
@@ -161,17 +162,18 @@ impl<Q: QueueSet> Outbox<Q> {
         self.insert(tx, vec![envelope], delay).await.map(|()| id)
     }
 
+    /// Sends a signal in a transaction on the tables of `pool`.
     pub(crate) async fn signal<J: Signalled>(
         &self,
-        tx: &mut Transaction<'_>,
+        (tx, pool): (&mut Transaction<'_>, &Pool),
         id: Uuid,
         name: &str,
         value: &J::Signal,
     ) -> Result<SignalReceipt> {
-        let json = serde_json::to_string(value)?;
-        serde_json::from_str::<J::Signal>(&json)?;
-        let receipt = Address::of_type::<J>(id, &self.scope, name)?.send(tx, &json).await?;
-        if receipt != SignalReceipt::Kept && !self.is_polled(Duration::ZERO) {
+        let json = write_signal::<J>(value)?;
+        let address = address_of::<J>((tx, pool), &self.scope, id, name).await?;
+        let receipt = address.send(tx, Signal { json: &json, is_by_operator: false }).await?;
+        if may_have_woken(receipt) && !self.is_polled(Duration::ZERO) {
             notify_relays(tx).await?;
         }
         Ok(receipt)

@@ -207,21 +207,27 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
 
     /// Sends a signal to the job's wait with this name, and returns whether it has counted. The job continues after the commit.
     ///
-    /// The first outcome under a name stands, and a signal may precede its wait. The call reads no status, so it
-    /// [keeps](SignalReceipt::Kept) the signal of an unknown job for a week. Until the transaction ends, the wait's deadline doesn't
+    /// The first outcome under a name stands, and a signal may precede its wait. A signal for a job that has ended, was cancelled
+    /// or has no status doesn't count. Until the transaction ends, the wait's deadline doesn't
     /// apply, and another signal under this name waits. If it rolls back while two others wait, MySQL may end one of them with a deadlock.
+    ///
+    /// The call reads the job's status without a lock. At `repeatable read` on MariaDB from 11.6.2, it does so on one further
+    /// connection, which all calls of the process share, so that your transaction gets no snapshot.
     ///
     /// # Errors
     ///
-    /// See [`OnConnection`]. Also [`Error::SignalTooLarge`], [`Error::InvalidWaitName`], and [`Error::Json`] for a value that its own
-    /// type can't read. Nothing is written then.
+    /// See [`OnConnection`]. Also [`Error::SignalTooLarge`], [`Error::InvalidWaitName`], and [`Error::Json`] for a value that JSON
+    /// would change, such as `Some(None)`. Nothing is written then.
     pub async fn signal<J: Signalled<Queue: SameSet<Q>>>(
         &mut self,
         id: Uuid,
         name: &str,
         value: &J::Signal,
     ) -> Result<SignalReceipt> {
-        let result = self.store.outbox.signal::<J>(&mut self.join_or_begin().await?, id, name, value).await;
+        let store = self.store;
+        let pool = &store.tracker.statuses.pool;
+        let result =
+            store.outbox.signal::<J>((&mut self.join_or_begin().await?, pool), id, name, value).await;
         self.end(result).await
     }
 
@@ -238,9 +244,11 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
     /// discard or cancellation shortens that to the [`retention`](crate::Once::retention). For other jobs
     /// with the same [`key`](crate::Once::key), it lasts for the retention from this call.
     ///
+    /// A job has one mark, so the call guards one change. A run may repeat it after a rollback.
+    ///
     /// # Errors
     ///
-    /// See [`OnConnection`]. For a job with a key, also [`Error::MissingLayer`] and [`Error::UnreadableKey`].
+    /// See [`OnConnection`]. [`Error::SecondEffect`] in place of `AlreadyDone` if this run has made the call before. For a job with a key, also [`Error::MissingLayer`] and [`Error::UnreadableKey`].
     pub async fn begin_once(&mut self, ctx: &JobContext) -> Result<Begun> {
         self.store.once.mark_effect(&mut self.join().await?, ctx).await
     }

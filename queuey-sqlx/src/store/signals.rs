@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{Database, LockWait},
-    feature::{concurrency::upkeep::resume_key, signals::Address},
+    feature::{concurrency::upkeep::resume_key, status::recipient::address_of},
     store::Store,
     table::limits::ScopedKey,
 };
@@ -22,27 +22,32 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         name: &str,
         value: &J::Signal,
     ) -> Result<SignalReceipt> {
+        let pool = &self.tracker.statuses.pool;
         let sending = || async {
             let mut tx = self.begin_enqueue(LockWait::Full).await?;
-            let result = self.outbox.signal::<J>(&mut tx, id, name, value).await;
+            let result = self.outbox.signal::<J>((&mut tx, pool), id, name, value).await;
             self.finish_enqueue(tx, result).await
         };
-        self.tracker.statuses.pool.repeat_while_locked(LockWait::Full, sending).await
+        pool.repeat_while_locked(LockWait::Full, sending).await
     }
 
     /// Lets the deadline of a wait pass now. Returns `false` unless the job waits under this name. It is meant for tests, between two
     /// calls of [`run_all`](Self::run_all).
     pub async fn pass_deadline<J: Signalled<Queue: SameSet<Q>>>(&self, id: Uuid, name: &str) -> Result<bool> {
-        let address = Address::of_type::<J>(id, &self.outbox.scope, name)?;
+        let pool = &self.tracker.statuses.pool;
         let mut tx = self.begin_enqueue(LockWait::Full).await?;
-        let result = address.pass_deadline(&mut tx).await;
+        let passing = async {
+            let address = address_of::<J>((&mut tx, pool), &self.outbox.scope, id, name).await?;
+            address.pass_deadline(&mut tx).await
+        };
+        let result = passing.await;
         self.finish_enqueue(tx, result).await
     }
 
     /// Ends the pause that [`JobError::key_limited`](queuey_core::JobError::key_limited) has given a key of `concurrency_by`, so
     /// that its held jobs start at once. Returns `false` if the key wasn't paused.
     ///
-    /// A job type without `concurrency_by` fails to compile. One with a `rate` pauses its rate key instead, which this call leaves alone.
+    /// A job type without `concurrency_by` fails to compile. One with `rate_by` pauses its rate key instead, which this call leaves alone.
     pub fn resume_key<J: Job<Queue: SameSet<Q>>>(
         &self,
         key: impl fmt::Display,

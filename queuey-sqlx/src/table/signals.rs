@@ -1,7 +1,7 @@
 //! The table `queuey_signals`, which has a row for each job and each name of a wait.
 //!
-//! The id of a row derives from the [owner](OwnerId) in the job's status. A sender reads no status, so it writes one row for each
-//! owner that the job may have. That is usually one, and more after a rename.
+//! The id of a row derives from the [owner](OwnerId) in the job's status. A sender that finds no status writes one row for each
+//! owner that the job may get. That is usually one, and more after a rename.
 
 use queuey_core::{status::WaitOutcome, store::SetIdentity};
 use uuid::Uuid;
@@ -21,8 +21,17 @@ use crate::{
 const SIGNALS: Table = Table { name: "queuey_signals", primary_key: &["id"], from_now: None };
 
 /// All columns but one, whose update locks a row and changes nothing.
-const ALL_BUT_JOB: &[&str] =
-    &["owners", "name", "outcome", "sent_value", "sent_at", "deadline", "outbox_row", "check_at"];
+const ALL_BUT_JOB: &[&str] = &[
+    "owners",
+    "name",
+    "outcome",
+    "sent_value",
+    "sent_at",
+    "deadline",
+    "outbox_row",
+    "check_at",
+    "by_operator",
+];
 
 /// The hash of a job's id, its scope, its queue set and its type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +48,8 @@ pub(crate) struct SignalRow {
     pub(crate) outcome: WaitOutcome,
     /// The JSON of the signal.
     pub(crate) value: Option<String>,
+    /// True if an operator has typed the signal, so that no program has checked it.
+    pub(crate) is_by_operator: bool,
     /// Zero without a signal.
     pub(crate) sent_at: i64,
     /// `None` until the job has waited.
@@ -63,6 +74,7 @@ record! {
         deadline: i64,
         outbox_row: i64,
         check_at: i64,
+        by_operator: i64,
         now: i64 = "NOW_MS",
     }
 }
@@ -105,6 +117,7 @@ impl SignalRow {
             deadline: self.deadline.unwrap_or(0),
             outbox_row: self.outbox_row.unwrap_or(0),
             check_at: self.check_at,
+            by_operator: i64::from(self.is_by_operator),
         }
     }
 }
@@ -129,6 +142,7 @@ impl Record for SignalRow {
             name: serde_json::from_str(&stored.name)?,
             outcome: stored.outcome,
             value: stored.sent_value.map(|Json(value)| value),
+            is_by_operator: stored.by_operator != 0,
             sent_at: stored.sent_at,
             deadline: (stored.deadline > 0).then_some(stored.deadline),
             outbox_row: (stored.outbox_row > 0).then_some(stored.outbox_row),
@@ -160,10 +174,6 @@ pub(crate) async fn lock_or_create(
         }
     }
     Ok(locked)
-}
-
-pub(crate) async fn read(tx: &mut Transaction<'_>, id: Uuid) -> Result<Option<SignalRow>> {
-    Ok(select(tx, &[id], "").await?.pop())
 }
 
 /// Locks those of the rows that no other transaction has locked.

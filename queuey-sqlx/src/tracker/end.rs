@@ -24,6 +24,7 @@ use crate::{
         Tracker,
         outcome::{keeps_reservation, later_changes, own_change},
         run::Run,
+        signals::give_up_signal,
     },
 };
 
@@ -33,7 +34,7 @@ impl<DB: Database> Tracker<DB> {
         let run = settling.tracking.and_then(Tracking::run::<Run>);
         let ended_as = ended_before(settling, run.as_deref());
 
-        // 2. Take a job off the broker that waits for a signal, or for the end of its key's pause.
+        // 2. Take a job off the broker that waits for a signal, or for the end of its key's pause. Free the signal that has killed a job.
         if let (Some(run), Some(tracking)) = (&run, settling.tracking)
             && !matches!(settling.outcome, JobOutcome::Succeeded)
         {
@@ -43,6 +44,9 @@ impl<DB: Database> Tracker<DB> {
                 return Ok(());
             }
             Box::pin(self.pause_key_of(settling, run)).await?;
+            if matches!(settling.outcome, JobOutcome::Dead(_)) {
+                Box::pin(give_up_signal(run)).await.map_err(|error| error.to_string())?;
+            }
         }
 
         // 3. Record the outcome, and free the job's unique key and its place.

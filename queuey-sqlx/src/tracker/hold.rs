@@ -1,6 +1,6 @@
 //! The limited jobs that a worker can't start, and those that have paused their key.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use queuey_core::{
     BoxFuture, Envelope, JobError, JobResult, Settlement, Settling,
@@ -12,9 +12,9 @@ use tracing::warn;
 use super::MAX_PAUSE;
 use crate::{
     Result,
-    database::{Database, Mode, transact},
+    database::{Database, Mode, Pool, transact},
     feature::{
-        concurrency::{schedules::ScheduledRun, upkeep::pause_key},
+        concurrency::{schedules::ScheduledRun, unique_keys::keep_keys_of_held, upkeep::pause_key},
         status::{
             change::{Change, HeldJob, Start, Wish, imported_at},
             identity::Identity,
@@ -23,7 +23,7 @@ use crate::{
         },
         unique::job_key::JobKey,
     },
-    table::key_id::Rank,
+    table::key_id::{KeyId, Rank},
     tracker::{
         Tracker,
         run::Run,
@@ -34,6 +34,9 @@ use crate::{
 /// Number of deferrals up to which a job that has paused its key keeps its turn. A service may refuse one job forever, which
 /// would then take its key's place after each pause.
 const DEFERRALS_AT_FRONT: u32 = 2;
+
+/// Length from which a pause extends the unique keys of the jobs that are already held. That reads the key's whole backlog.
+const MIN_PAUSE_FOR_UNIQUE_KEYS: Duration = Duration::from_mins(1);
 
 impl<DB: Database> Tracker<DB> {
     /// Reserves a place ahead of the job's permit. Without a reply, the job's start decides.
@@ -78,9 +81,10 @@ impl<DB: Database> Tracker<DB> {
         };
         // As for a deferral, zero stands for the shortest delay.
         let delay = if delay.is_zero() { MAX_PAUSE } else { *delay };
-        pause_key(&self.statuses.pool, &limited.key, delay, reason)
-            .await
-            .map_err(|error| error.to_string())?;
+        let pausing = pause_key(&self.statuses.pool, &limited.key, delay, reason);
+        if pausing.await.map_err(|error| error.to_string())? >= MIN_PAUSE_FOR_UNIQUE_KEYS {
+            tokio::spawn(extend_unique_keys(self.statuses.pool.for_upkeep(), limited.key.id, delay));
+        }
 
         let Settlement::Defer { next, .. } = settling.settlement else { return Ok(()) };
         let mut message = next.clone();
@@ -132,5 +136,13 @@ impl<DB: Database> Starter<'_, DB> {
         let change = Change::Hold(Arc::new(HeldJob { rank, job: message }));
         let verdict = tracker.batches.request(StatusRequest::of_job(job, change)).await?;
         Ok(if verdict == Some(Verdict::Held) { Err(queuey_core::store::held()) } else { self.requeue() })
+    }
+}
+
+async fn extend_unique_keys(pool: Pool, key: KeyId, pause: Duration) {
+    if let Err(error) = keep_keys_of_held(&pool, key, pause).await
+        && !pool.is_closed()
+    {
+        warn!(%error, "cannot extend the unique keys of a paused key's jobs; they last for their `free_after`");
     }
 }

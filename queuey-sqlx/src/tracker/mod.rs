@@ -5,7 +5,7 @@ use std::{fmt, marker::PhantomData, sync::Arc, time::Duration};
 use queuey_core::{
     BoxError, BoxFuture, Envelope, Job, Question,
     status::{GroupStatus, JobFilter, JobPage, Status, Track, Tracked},
-    store::{Cancellation, KeyLimit, SetIdentity},
+    store::{Application, Cancellation, KeyLimit, SetIdentity},
 };
 use serde::de::DeserializeOwned;
 use tokio::{
@@ -18,7 +18,7 @@ use crate::{
     Result,
     database::{Database, MAX_ROWS, Pool, batcher::Batcher},
     feature::{
-        cancellations::Pending,
+        cancellations::{Cancelled, Pending},
         concurrency::upkeep::set_limit,
         status::{
             adding::for_each_tracked, change::Change, identity::Identity, reading::StatusReader,
@@ -33,6 +33,7 @@ use crate::{
     table::{limits::ScopedKey, owner::Owner},
 };
 
+mod waits;
 mod run;
 mod progress;
 mod signals;
@@ -380,8 +381,15 @@ impl<DB: Database> Track for Tracker<DB> {
     ) -> BoxFuture<'a, Result<(), BoxError>> {
         self.own_cancellations.add(queues, cancellations);
         Box::pin(async move {
-            for cancellations in cancellations.chunks(MAX_ROWS) {
-                self.releaser.free(cancellations, self.reader.scope_name(), queues).await?;
+            let scope = self.reader.scope_name();
+            let application = Arc::new(Application::new(scope, queues));
+            for page in cancellations.chunks(MAX_ROWS) {
+                let cancelled = Cancelled { application: application.clone(), cancellations: page.to_vec() };
+                let (marked, freed) = tokio::join!(
+                    self.statuses.cancel_jobs_with_signals(&cancelled),
+                    self.releaser.free(page, scope, queues)
+                );
+                marked.and(freed)?;
             }
             Ok(())
         })

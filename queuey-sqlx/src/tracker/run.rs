@@ -11,7 +11,10 @@ use queuey_core::{
 use tokio::sync::Notify;
 use tracing::warn;
 
-use super::MAX_PAUSE;
+use super::{
+    MAX_PAUSE,
+    waits::{Ending, Waits},
+};
 use crate::{
     Error, Result,
     database::{
@@ -29,7 +32,7 @@ use crate::{
             verdict::Verdict,
         },
     },
-    table::{cursors, cursors::RunId, jobs::job_row::Successor},
+    table::{cursors, cursors::RunId, jobs::job_row::Successor, signals::SignalRow},
 };
 
 /// One run of a job. It keeps its lease until it is dropped or has reported its outcome.
@@ -61,15 +64,9 @@ pub(super) struct RunState {
     reported: Option<Fraction>,
     /// `None` unless the last save of a cursor has failed.
     pub(super) failed_save: Option<FailedSave>,
-    /// The waits that had no outcome. Once the run is judged, only that whose error the handler has returned.
-    pub(super) waits: Vec<OpenWait>,
-}
-
-/// A wait for a signal.
-#[derive(Clone)]
-pub(super) struct OpenWait {
-    pub(super) name: String,
-    pub(super) timeout: Duration,
+    pub(super) waits: Waits,
+    /// The rows of the job's waits, as the run has last read them.
+    pub(super) signals: Vec<SignalRow>,
 }
 
 /// The knowledge whether the cursor in memory is the stored one. The tracker doesn't see a handler's commits.
@@ -115,18 +112,16 @@ impl Run {
         Box::pin(transact!(&self.pool, Mode::Read, |tx| cursors::read(tx, self.id.row).await)).await
     }
 
-    /// Returns the result of the run, which its cursor may overrule. Fails if the job must wait for the database.
+    /// Returns the result of the run, which its waits and its cursor may overrule. Fails if the job must wait for the database.
     pub(super) async fn judge(&self, ctx: &JobContext, result: JobResult) -> Result<JobResult, String> {
-        let kind = result.as_ref().err().map(JobError::kind);
-        let has_wait = {
-            let waits = &mut self.state.lock().waits;
-            waits.retain(|wait| kind == Some(JobErrorKind::Deferred(wait.timeout)));
-            !waits.is_empty()
-        };
-        if has_wait {
-            // The delay applies only if the job can't fall asleep, and so must look at its wait again.
-            return Ok(Err(postponed(MAX_PAUSE, "it waits for a signal")));
+        let ending = self.state.lock().waits.ending();
+        match ending {
+            // The delay applies only if the job can't fall asleep, and so must read its wait again.
+            Some(Ending::Sleep(_)) => return Ok(Err(postponed(MAX_PAUSE, "it waits for a signal"))),
+            Some(ending) => return Ok(Err(ending.to_error())),
+            None => {}
         }
+        let kind = result.as_ref().err().map(JobError::kind);
         if kind.is_some_and(|kind| kind != JobErrorKind::Retryable) {
             return Ok(result);
         }

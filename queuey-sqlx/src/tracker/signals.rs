@@ -5,20 +5,20 @@ use std::{collections::BTreeMap, fmt, marker::PhantomData, sync::Arc, time::Dura
 use queuey_core::{
     JobContext, JobError, Signalled,
     status::WaitOutcome,
-    store::{HandlerArg, SignalsOf, Source, States, tracking},
+    store::{HandlerArg, SignalsOf, Source, States, end_run, read_signal, tracking},
 };
-use serde::de::DeserializeOwned;
+use tokio::task::yield_now;
 use tracing::debug;
 
 use crate::{
     Result,
     database::{Mode, transact},
-    feature::signals::{check_name, describe_wait},
-    table::{
-        jobs, signals,
-        signals::{OwnerId, SignalRow},
+    feature::signals::check_name,
+    table::{jobs, signals, signals::SignalRow},
+    tracker::{
+        run::Run,
+        waits::{Ending, OpenWait},
     },
-    tracker::run::{OpenWait, Run},
 };
 
 /// The signals of a running job of type `J`. Cheap to clone.
@@ -52,14 +52,18 @@ use crate::{
 /// ```
 #[derive_where::derive_where(Clone, Default)]
 pub struct Signals<J> {
-    run: Option<Arc<Run>>,
+    /// `None` in a unit test.
+    run: Option<(Arc<Run>, JobContext)>,
     /// The JSON of each signal without a run, or `None` for a deadline.
     local: Arc<BTreeMap<String, Option<String>>>,
     job: PhantomData<fn() -> J>,
 }
 
-/// The outcome of a wait: the value, the failure to read it, or `None` after the deadline.
-type Outcome<S> = Option<serde_json::Result<S>>;
+/// Guard that closes the open wait of a run.
+struct WaitGuard<'a> {
+    run: &'a Run,
+    has_returned: bool,
+}
 
 impl<J: Signalled> Signals<J> {
     /// Returns the signals of a running job.
@@ -70,7 +74,8 @@ impl<J: Signalled> Signals<J> {
     pub fn of(ctx: &JobContext) -> Self {
         const { assert!(J::JOB_SIGNAL.is_some(), "a job with signals must set `JOB_SIGNAL`") };
         assert_eq!(ctx.job_type, J::NAME, "a handler takes only the signals of its own job");
-        Signals { run: tracking(ctx).and_then(|tracking| tracking.run()), ..Self::default() }
+        let run = tracking(ctx).and_then(|tracking| tracking.run());
+        Signals { run: run.map(|run| (run, ctx.clone())), ..Self::default() }
     }
 
     /// Sets the outcome of a wait for a unit test: a signal, or `None` for the deadline.
@@ -87,61 +92,127 @@ impl<J: Signalled> Signals<J> {
     }
 
     /// Returns the signal under `name`, or `None` if `timeout` has passed first. The first outcome under a name stands for all
-    /// later runs, so give each wait of a job its own name. The timeout counts from the first run that waits.
+    /// later runs. The timeout counts from the first run that waits.
+    ///
+    /// **A wait that can't return an outcome ends the run.** The worker then drops the handler, as at a timeout:
+    ///
+    /// | If | The job |
+    /// |---|---|
+    /// | the wait has no outcome yet | sleeps in the database, and uses up no attempt and no deferral. Its handler runs again from the start after the signal or the deadline. |
+    /// | the value doesn't fit the signal's type, or has a field that the type lacks | waits for a worker that can read it, for up to [`wait_for_handler`](queuey_core::WorkerBuilder::wait_for_handler) |
+    /// | another wait is open, as in a `select!` or a `join!` | becomes a dead letter |
+    /// | a wait has returned under this name before in this run | becomes a dead letter |
+    ///
+    /// A wait is open from its first poll until it returns or is dropped. If a spawned task waits, that task ends with the run.
     ///
     /// # Errors
     ///
-    /// Return each error from the handler with `?`.
+    /// A name that is empty or longer than 200 bytes is a fatal error.
     ///
-    /// - While the wait has no outcome, the error is a deferral by `timeout`. The job then sleeps in the database, and uses up
-    ///   no attempt and no deferral. **Its handler runs again from the start** after the signal or the deadline.
-    /// - A value that doesn't fit the signal's type fails the attempt. Another signal can then replace it.
-    /// - A name that is empty or longer than 200 bytes is a fatal error.
+    /// In a unit test, the error is a deferral by `timeout` if the wait has no [outcome](Self::with_outcome). A layer that waits
+    /// gets each of the results above as an error.
     pub async fn wait(&self, name: &str, timeout: Duration) -> Result<Option<J::Signal>, JobError> {
         check_name(name).map_err(JobError::fatal)?;
-        let outcome = match &self.run {
-            // The end of the run reports a lasting failure.
-            Some(run) => Box::pin(read_outcome(run, name)).await.unwrap_or_else(|error| {
-                debug!(%error, "cannot read the job's signal");
-                None
-            }),
-            None => self.local.get(name).map(|json| json.as_deref().map(serde_json::from_str)),
-        };
-        let Some(outcome) = outcome else {
-            if let Some(run) = &self.run {
-                run.state.lock().waits.push(OpenWait { name: name.to_owned(), timeout });
-            }
-            return Err(JobError::deferred_msg(timeout, describe_wait(name)));
-        };
-        outcome.transpose().map_err(|error| {
-            JobError::retryable_msg(format!(
-                "the signal `{name}` doesn't fit its type, and can be replaced: {error}"
-            ))
-        })
+        let wait = OpenWait { name: name.to_owned(), timeout };
+        match &self.run {
+            Some((run, ctx)) => Box::pin(wait_in_run::<J>(run, ctx, wait)).await,
+            None => match self.local.get(name) {
+                Some(json) => Ok(json.as_deref().map(serde_json::from_str).transpose()?),
+                None => Err(Ending::Sleep(wait).to_error()),
+            },
+        }
     }
 }
 
-/// Returns `None` while the wait has no outcome.
-async fn read_outcome<S: DeserializeOwned>(run: &Run, name: &str) -> Result<Option<Outcome<S>>> {
-    let Some(row) = read_wait(run, name).await? else { return Ok(None) };
-    let Some(json) = &row.value else { return Ok((row.outcome == WaitOutcome::Deadline).then_some(None)) };
-    let value = serde_json::from_str(json);
-    let outcome = if value.is_ok() { WaitOutcome::Signal } else { WaitOutcome::Unreadable };
-    // A value that another release couldn't read must not be replaced once this one has used it.
-    let stands = outcome == row.outcome || record_reading(run, &row, outcome).await?;
-    Ok(stands.then_some(Some(value)))
+async fn wait_in_run<J: Signalled>(
+    run: &Run,
+    ctx: &JobContext,
+    wait: OpenWait,
+) -> Result<Option<J::Signal>, JobError> {
+    let opened = run.state.lock().waits.open(&wait.name);
+    if let Err(mistake) = opened {
+        return Err(end(run, ctx, mistake).await);
+    }
+    let mut guard = WaitGuard { run, has_returned: false };
+    // A `select!` must reach its other waits even if this outcome is known, or the order of its polls would decide.
+    yield_now().await;
+    let outcome = read_outcome::<J>(run, &wait).await.unwrap_or_else(|error| {
+        // The end of the run reports a lasting failure.
+        debug!(%error, "cannot read the job's signal");
+        Err(Ending::Sleep(wait))
+    });
+    match outcome {
+        Ok(outcome) => {
+            guard.has_returned = true;
+            Ok(outcome)
+        }
+        Err(ending) => Err(end(run, ctx, ending).await),
+    }
 }
 
+async fn end(run: &Run, ctx: &JobContext, ending: Ending) -> JobError {
+    let error = ending.to_error();
+    run.state.lock().waits.end(ending);
+    end_run(ctx, error).await
+}
+
+/// Returns the signal, `None` after the deadline, or the reason for which the run ends.
+async fn read_outcome<J: Signalled>(run: &Run, wait: &OpenWait) -> Result<Result<Option<J::Signal>, Ending>> {
+    let sleep = || Err(Ending::Sleep(wait.clone()));
+    let Some(row) = read_wait(run, &wait.name).await? else { return Ok(sleep()) };
+    let Some(json) = &row.value else {
+        return Ok(if row.outcome == WaitOutcome::Deadline { Ok(None) } else { sleep() });
+    };
+    match read_signal::<J>(&wait.name, json) {
+        Ok(signal) => {
+            // A value that another release couldn't read must not be replaced once this one has used it.
+            let stands = record_reading(run, &row, WaitOutcome::Signal).await?;
+            Ok(if stands { Ok(Some(signal)) } else { sleep() })
+        }
+        Err(unread) => {
+            if row.is_replaceable_at_once(unread.parses) {
+                record_reading(run, &row, WaitOutcome::Unreadable).await?;
+            }
+            Ok(Err(Ending::Unread(Box::new(row), unread)))
+        }
+    }
+}
+
+/// Lets another signal replace the one that has made the job a dead letter, if the rules allow that.
+pub(super) async fn give_up_signal(run: &Run) -> Result<()> {
+    let ending = run.state.lock().waits.ending();
+    if let Some(Ending::Unread(row, unread)) = ending
+        && row.is_replaceable_in_dead_letter(unread.parses)
+    {
+        record_reading(run, &row, WaitOutcome::Unreadable).await?;
+    }
+    Ok(())
+}
+
+/// Returns the row of a wait. One read serves all waits of the job that have their outcome.
 async fn read_wait(run: &Run, name: &str) -> Result<Option<SignalRow>> {
-    transact!(&run.pool, Mode::Read, |tx| {
-        let Some(status) = jobs::read(tx, &[run.id.row]).await?.pop() else { return Ok(None) };
-        signals::read(tx, OwnerId::of(&status).row_id(name)).await
-    })
-    .await
+    let find = |rows: &[SignalRow]| rows.iter().find(|row| row.name == name).cloned();
+    let known = find(&run.state.lock().signals);
+    if known.as_ref().is_some_and(|row| matches!(row.outcome, WaitOutcome::Signal | WaitOutcome::Deadline)) {
+        return Ok(known);
+    }
+    let reading = transact!(&run.pool, Mode::Read, |tx| {
+        let Some(status) = jobs::read(tx, &[run.id.row]).await?.pop() else { return Ok(Vec::new()) };
+        let mut rows = signals::read_of_jobs(tx, &[&status]).await?;
+        rows.retain(|row| row.is_read_by(&status));
+        Ok(rows)
+    });
+    let rows = reading.await?;
+    let row = find(&rows);
+    run.state.lock().signals = rows;
+    Ok(row)
 }
 
 /// Records whether a value is readable. Returns `false` if a sender has replaced it, or has locked its row.
 async fn record_reading(run: &Run, read: &SignalRow, outcome: WaitOutcome) -> Result<bool> {
+    if read.outcome == outcome {
+        return Ok(true);
+    }
     transact!(&run.pool, Mode::WRITE, |tx| {
         let mut rows = signals::lock_unlocked(tx, &[read.id]).await?;
         rows.retain(|row| row.value == read.value);
@@ -149,6 +220,12 @@ async fn record_reading(run: &Run, read: &SignalRow, outcome: WaitOutcome) -> Re
         signals::update(tx, &rows).await.map(|()| !rows.is_empty())
     })
     .await
+}
+
+impl Drop for WaitGuard<'_> {
+    fn drop(&mut self) {
+        self.run.state.lock().waits.close(self.has_returned);
+    }
 }
 
 impl<J> SignalsOf<J> for Signals<J> {}

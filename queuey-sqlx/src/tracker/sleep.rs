@@ -22,7 +22,8 @@ use crate::{
     table::{jobs, outbox::asleep, signals, time::unsigned},
     tracker::{
         Tracker,
-        run::{OpenWait, Run},
+        run::Run,
+        waits::{Ending, OpenWait},
     },
 };
 
@@ -30,8 +31,9 @@ impl<DB: Database> Tracker<DB> {
     /// Returns `true` if the run has ended with a wait, and the job is now asleep. After `false`, its deferral applies: the wait has
     /// just got its outcome, or an open transaction has locked it.
     pub(super) async fn fall_asleep(&self, settling: &Settling<'_>, run: &Run) -> Result<bool, String> {
-        let wait = run.state.lock().waits.first().cloned();
-        let (Some(wait), Settlement::Defer { next, .. }) = (wait, settling.settlement) else {
+        let ending = run.state.lock().waits.ending();
+        let (Some(Ending::Sleep(wait)), Settlement::Defer { next, .. }) = (ending, settling.settlement)
+        else {
             return Ok(false);
         };
         if let Some(change) = JobKey::of(next).and_then(|key| key.change_at_wait(wait.timeout)) {

@@ -161,6 +161,7 @@ impl<DB: Database> Starter<'_, DB> {
 
     async fn resume(&self, run: Arc<Run>) -> Step<Arc<Run>> {
         if run.id.number > 1 || run.is_repeat {
+            self.tracking.mark_earlier_run();
             match run.take_over_cursor().await {
                 Ok(cursor) => run.state.lock().cursor = cursor,
                 Err(Error::Superseded) => return Ok(Break(self.requeue())),

@@ -29,6 +29,10 @@ struct Push(u32, bool);
 #[job(queue = [Set::Calls, Set::Bulk], name = "neighbours.export", breaker_by = 0)]
 struct Export(u32, bool);
 
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Calls, name = "neighbours.refresh", rate = "50/s", breaker_by = 0)]
+struct Refresh(u32, bool);
+
 /// The job name, the host and the time of each call.
 type Calls = Log<(&'static str, u32, Instant)>;
 
@@ -46,6 +50,7 @@ async fn start(it: &Fixture<Set>, calls: &Calls) -> Running {
     let builder = it.builder().handler(handler(calls, |Deliver(host, flag)| (host, flag)));
     let builder = builder.handler(handler(calls, |Search(host, flag)| (host, flag)));
     let builder = builder.handler(handler(calls, |Export(host, flag)| (host, flag)));
+    let builder = builder.handler(handler(calls, |Refresh(host, flag)| (host, flag)));
     Running::start(builder.handler(handler(calls, |Push(host, flag)| (host, flag)))).await
 }
 
@@ -106,4 +111,17 @@ async fn the_key_of_a_breaker_pauses_only_itself_in_all_queues_of_its_type() {
     sleep(4 * SECOND).await;
     assert_eq!((noted(&calls).len(), worker.stats().dead_total()), (42, 0));
     assert!(worker.stats().latency < Some(10 * SECOND), "one customer's pause is no wait of the queue");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rate_without_a_key_leaves_the_pause_to_the_key_of_the_breaker() {
+    let (it, calls) = (Fixture::<Set>::new().await, Calls::default());
+    let _worker = start(&it, &calls).await;
+    it.enqueue([Refresh(0, true)]).await;
+    sleep(SECOND).await;
+    it.enqueue([Refresh(0, false), Refresh(1, false)]).await;
+    sleep(PAUSE - 2 * SECOND).await;
+    assert_eq!(Vec::from_iter(noted(&calls).iter().map(|call| call.1)), [0, 1]);
+    sleep(4 * SECOND).await;
+    assert_eq!(noted(&calls).len(), 4);
 }

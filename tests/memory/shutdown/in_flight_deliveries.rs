@@ -208,3 +208,32 @@ async fn a_dead_letter_hook_is_waited_for_for_thirty_seconds() {
     assert_eq!(backend.dead_letters(Set::Work.name()).len(), 1);
     worker.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_a_shutdown_has_interrupted_knows_that_it_may_have_run() {
+    let backend = MemoryBackend::new();
+    enqueue(&backend, 4).await;
+    let runs = Log::<(u32, bool)>::default();
+    for is_first in [true, false] {
+        let handler = FnHandler::<Task, _>::with(runs.clone(), move |runs, job: Task, ctx| async move {
+            note(&runs, (job.number, ctx.may_have_run()));
+            assert_eq!((ctx.attempt, ctx.redeliveries, ctx.deferrals), (1, 0, 0));
+            if !is_first {
+                return Ok(());
+            }
+            ctx.cancelled().await;
+            match job.number {
+                0 => Err(JobError::requeue()),
+                1 => Err(JobError::retryable_msg("the pool is closed")),
+                _ => std::future::pending().await,
+            }
+        });
+        let builder = Worker::<Set>::builder(Arc::new(backend.clone())).concurrency(3).handler(handler);
+        let worker = Running::start(builder).await;
+        until("the jobs have started", || worker.stats().started == if is_first { 3 } else { 4 }).await;
+        worker.stop().await;
+    }
+    let mut runs = noted(&runs);
+    runs[3..].sort_unstable();
+    assert_eq!(runs, [(0, false), (1, false), (2, false), (0, true), (1, true), (2, true), (3, false)]);
+}

@@ -15,6 +15,10 @@ const ONE_OUTCOME: &str = "a wait has one outcome, which agrees with the receipt
 const FULL_WAIT: &str = "a wait never times out before its deadline";
 const FREE: &str = "a wait uses no attempt and no deferral";
 const CANCELS: &str = "a job that is cancelled in its sleep ends, and its sender learns that";
+const NO_LATE_SIGNAL: &str = "no signal counts after a cancellation has returned";
+const NO_ERROR: &str = "a wait returns no error to its handler";
+const ONE_READ: &str = "a handler gets no further than a second wait under one name";
+const AWARE: &str = "each later run of a tracked job knows that another may have begun";
 
 const ROLE: &str = "job with a signal";
 const NAME: &str = "approval";
@@ -31,6 +35,12 @@ const TIMED_OUT: &str = "timed out";
 
 /// Note with the deferrals of a run.
 const DEFERRALS: &str = "deferrals";
+
+/// Note of each run, with 1 if its context allows for an earlier run.
+const MAY_HAVE_RUN: &str = "may have run";
+
+/// Note with the time at which a wait has returned an error.
+const FAILED: &str = "failed";
 
 /// Note with the time of a cancellation that has found the job asleep.
 const CANCELLED: &str = "cancelled asleep";
@@ -65,7 +75,7 @@ const CLOCK_MS: u64 = 2;
 /// The acts on one job, each with its time after the job's first call of `wait`.
 type Course = &'static [(u64, Act)];
 
-const COURSES: [Course; 10] = [
+const COURSES: [Course; 11] = [
     &[],
     &[(0, Act::SendEarly), (0, Act::Send)],
     &[(0, Act::RollBackEarly), (1_000, Act::Send)],
@@ -76,6 +86,7 @@ const COURSES: [Course; 10] = [
     &[(DEADLINE_MS - OPEN_MS / 2, Act::RollBack), (DEADLINE_MS, Act::Send)],
     &[(DEADLINE_MS + CHECK_MS, Act::Send)],
     &[(1_000, Act::Cancel), (1_000, Act::Send)],
+    &[(0, Act::Cancel), (0, Act::Send)],
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -95,6 +106,8 @@ struct Waits {
     is_limited: bool,
     /// True if each job fails once after its wait.
     fails_once: bool,
+    /// True if the first job waits under its name twice.
+    has_mistake: bool,
     courses: [Course; JOBS],
 }
 
@@ -115,6 +128,7 @@ pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {
         is_limited: random.bool(),
         fails_once: random.u8(..3) == 0,
         courses: [(); JOBS].map(|()| pick(random, &COURSES)),
+        has_mistake: random.bool(),
     })
 }
 
@@ -128,6 +142,8 @@ impl Feature for Waits {
     }
 
     fn equip(&self, builder: WorkerBuilder<Queue>, host: &Host) -> WorkerBuilder<Queue> {
+        let own = host.clone();
+        let builder = builder.layer(move |ctx: JobContext, next: Next| linger(own.clone(), ctx, next));
         if self.is_limited {
             self.add_handler::<true>(builder, host)
         } else {
@@ -158,6 +174,17 @@ impl Feature for Waits {
             if job.note(CANCELLED).is_some() && !has_ended {
                 view.report(CANCELS, &[job]);
             }
+            let is_cancelled_first = matches!(self.courses[job.key], [(_, Act::Cancel), ..]);
+            for (rule, is_broken) in [
+                (NO_LATE_SIGNAL, is_cancelled_first && job.note(COUNTED).is_some()),
+                (NO_ERROR, job.note(FAILED).is_some()),
+                (ONE_READ, self.rereads(job.key) && !job.runs.is_empty()),
+                (AWARE, job.notes_of(MAY_HAVE_RUN).skip(1).any(|it| it == 0)),
+            ] {
+                if is_broken {
+                    view.report(rule, &[job]);
+                }
+            }
         }
     }
 }
@@ -177,8 +204,12 @@ impl Waits {
         host: &Host,
     ) -> WorkerBuilder<Queue> {
         builder.handler(host.handler_with::<Approval<IS_LIMITED>, _>(move |host, job, ctx| {
-            Box::pin(approve::<IS_LIMITED>(host, job, ctx, self.timeout_ms(job.key)))
+            Box::pin(approve::<IS_LIMITED>(host, job, ctx, self))
         }))
+    }
+
+    fn rereads(&self, key: usize) -> bool {
+        self.has_mistake && key == 0
     }
 
     fn timeout_ms(&self, key: usize) -> u64 {
@@ -192,26 +223,37 @@ async fn approve<const IS_LIMITED: bool>(
     host: Host,
     job: Payload,
     ctx: JobContext,
-    timeout_ms: u64,
+    plan: Waits,
 ) -> JobResult {
     host.jobs.note(job, DEFERRALS, ctx.deferrals.into());
+    host.jobs.note(job, MAY_HAVE_RUN, ctx.may_have_run().into());
     let signals = Signals::<Approval<IS_LIMITED>>::of(&ctx);
-    let timeout = Duration::from_millis(timeout_ms);
-    match signals.wait(NAME, timeout).await {
-        Ok(sender) => {
-            host.jobs.note(job, READ, sender.unwrap_or(NO_SENDER));
-            if sender.is_none() {
-                host.jobs.note(job, TIMED_OUT, host.now());
-            }
-            host.run(job, &ctx).await
-        }
-        Err(sleep) => {
-            host.jobs.note(job, WAITED, host.now());
-            wait(LINGER_MS).await;
-            host.program.is_frozen.wait_for(|is_frozen| !is_frozen).await;
-            Err(sleep)
-        }
+    let timeout = Duration::from_millis(plan.timeout_ms(job.key));
+    let sender =
+        signals.wait(NAME, timeout).await.inspect_err(|_| host.jobs.note(job, FAILED, host.now()))?;
+    host.jobs.note(job, READ, sender.unwrap_or(NO_SENDER));
+    if sender.is_none() {
+        host.jobs.note(job, TIMED_OUT, host.now());
     }
+    if plan.rereads(job.key) {
+        host.jobs.excuse(job);
+        let _ = signals.wait(NAME, timeout).await;
+    }
+    host.run(job, &ctx).await
+}
+
+/// Delays the end of a run whose wait has no outcome, so that senders come between its read and its sleep.
+async fn linger(host: Host, ctx: JobContext, next: Next) -> JobResult {
+    let job = ctx.raw_payload().filter(|_| ctx.job_type == Approval::<false>::NAME).map(serde_json::from_str);
+    let result = next.run(ctx).await;
+    if let Some(Ok(job)) = job
+        && result.as_ref().is_err_and(|error| error.reason().contains("waits for a signal"))
+    {
+        host.jobs.note(job, WAITED, host.now());
+        wait(LINGER_MS).await;
+        host.program.is_frozen.wait_for(|is_frozen| !is_frozen).await;
+    }
+    result
 }
 
 /// Enqueues a job, and performs the acts of its course. The number of an act is the value of its signal.
@@ -260,7 +302,8 @@ async fn send<const IS_LIMITED: bool>(stage: &Stage, job: Payload, number: u64, 
     wait(OPEN_MS).await;
     IDLE_TRANSACTIONS.set(IDLE_TRANSACTIONS.get() - 1);
     if commits { tx.commit().await } else { tx.rollback().await }.unwrap();
-    if commits && receipt.has_counted() {
+    // Only an early sender finds no status.
+    if commits && (receipt.has_counted() || receipt == SignalReceipt::Unknown) {
         stage.jobs.note(job, COUNTED, number);
     }
 }
@@ -297,6 +340,9 @@ fn each_rule_can_fail() {
         (cancelled().noted(TOLD_ENDED, 2), Some(CANCELS)),
         (cancelled().settled(11_100, "cancelled"), Some(CANCELS)),
         (cancelled().noted(TOLD_ENDED, 2).ran(19_000), Some(CANCELS)),
+        (timed_out(14_000).noted(FAILED, 10_000), Some(NO_ERROR)),
+        (timed_out(14_000).noted(MAY_HAVE_RUN, 0).noted(MAY_HAVE_RUN, 1), None),
+        (timed_out(14_000).noted(MAY_HAVE_RUN, 0).noted(MAY_HAVE_RUN, 0), Some(AWARE)),
     ] {
         assert_eq!(
             forged::broken(&Waits::default(), std::slice::from_ref(&job)),
@@ -304,4 +350,8 @@ fn each_rule_can_fail() {
             "{job:?}"
         );
     }
+    let cancelling = Waits { courses: [COURSES[10]; JOBS], ..Waits::default() };
+    assert_eq!(forged::broken(&cancelling, &[signalled().excused()]), [NO_LATE_SIGNAL]);
+    let mistaken = Waits { has_mistake: true, ..Waits::default() };
+    assert_eq!(forged::broken(&mistaken, &[timed_out(14_000)]), [ONE_READ]);
 }

@@ -150,9 +150,10 @@ impl JobError {
     ///
     /// | the type has | the pause covers | in |
     /// |---|---|---|
-    /// | a `rate` | the jobs of the type with the same `rate_by` value, for at most a day | all workers |
-    /// | `concurrency_by` | the jobs of the concurrency group with the same key, which wait in the database | all workers |
+    /// | `rate_by` | the jobs of the type with the same key, for at most a day | all workers |
+    /// | `concurrency_by` | the jobs of the concurrency group with the same key, which wait in the database, for at most 31 days | all workers |
     /// | `breaker_by` | the jobs of the type with the same key, for at most a day | this worker |
+    /// | a `rate` | all jobs of the type, for at most a day | all workers |
     /// | none of these | all jobs of the type, for at most a day | this worker |
     ///
     /// ```
@@ -279,6 +280,12 @@ impl JobError {
         self.kind == JobErrorKind::Requeue && self.source().is_some_and(|source| source.is::<Held>())
     }
 
+    /// Returns `true` for an error from [`leave_to_other_worker`].
+    pub(crate) fn is_left_to_other_worker(&self) -> bool {
+        self.kind == JobErrorKind::Requeue
+            && self.source().is_some_and(|source| source.is::<LeftToOtherWorker>())
+    }
+
     /// Returns the underlying error. `None` for [`deferred`](Self::deferred) and [`requeue`](Self::requeue).
     pub fn source(&self) -> Option<&(dyn StdError + 'static)> {
         self.source.as_deref().map(|error| error as &(dyn StdError + 'static))
@@ -348,6 +355,12 @@ pub fn cancelled(with: CancelledWith) -> JobError {
 /// with the outcome `requeued`, and outer layers see a requeue.
 pub fn held() -> JobError {
     JobError::with_source(JobErrorKind::Requeue, Held)
+}
+
+/// Ends a run that needs another release. The job waits for its worker as if it had no handler here, and then becomes a dead
+/// letter with this reason. Outer layers see a requeue.
+pub fn leave_to_other_worker(reason: String) -> JobError {
+    JobError::with_source(JobErrorKind::Requeue, LeftToOtherWorker(reason))
 }
 
 /// The jobs that share a [cancellation](cancelled).
@@ -490,6 +503,10 @@ pub(crate) struct Postponement {
 #[derive(Debug, thiserror::Error)]
 #[error("its key is at its concurrency, so it is held in the database")]
 pub(crate) struct Held;
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct LeftToOtherWorker(String);
 
 /// A handler panicked with this message.
 #[derive(Debug, thiserror::Error)]

@@ -26,8 +26,8 @@ use crate::{
         handlers::registry::{DecodedJob, RegisteredHandler, Unreadable},
         log::log,
         panic::{catch_panic, panic_message},
-        run::start_report::AttemptObserver,
-        settle::{context::DeliveryContext, judge::Outcome},
+        run::{endable::EndableJob, start_report::AttemptObserver},
+        settle::{context::DeliveryContext, judge::Outcome, started::may_have_started},
         shared::WorkerShared,
         start::run_lock::LockedJob,
     },
@@ -76,6 +76,9 @@ pub(super) async fn run_attempt(
     {
         let lost = std::mem::replace(&mut lock.lost, Box::pin(pending()));
         job = Box::new(LockedJob { job, lost });
+    }
+    if registered.takes_signals {
+        job = Box::new(EndableJob(job));
     }
     let ctx = job_context(context, registered, in_flight, &*delivery);
     let observer = AttemptObserver::begin(context, in_flight, delivery, ctx.subject(), call_guard.clone());
@@ -137,6 +140,7 @@ fn job_context(
     let mut ctx = JobContext::from_envelope(envelope, registered.job, queue, context.max_attempts, signals);
     ctx.aliases = registered.aliases;
     ctx.redeliveries = redelivery_count(delivery);
+    ctx.is_repeat = may_have_started(delivery);
     ctx.tracking.clone_from(&context.tracking);
     let settings = &context.shared.settings;
     if !settings.layers.is_empty() {
@@ -273,6 +277,9 @@ fn outcome_of(result: JobResult) -> Outcome {
             }
             if let Some(postponement) = error.postponement() {
                 return Outcome::Postponed(postponement);
+            }
+            if error.is_left_to_other_worker() {
+                return Outcome::LeftToOtherWorker(error.reason());
             }
             let failure = match &error {
                 error if error.is_panic() => Failure::Panic,

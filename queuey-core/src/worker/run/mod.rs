@@ -1,6 +1,7 @@
 //! Runs jobs. The executor starts deliveries, and the pipeline takes each delivery to its settlement.
 
 pub(crate) mod attempt;
+mod endable;
 mod batch_call;
 mod mailbox;
 mod pipeline;

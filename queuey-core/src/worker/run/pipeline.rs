@@ -36,6 +36,7 @@ use crate::{
             rates::pause_key,
             run_lock::take_run_lock,
             skip::{Skipped, settle_skipped},
+            unhandled::defer_unreadable,
         },
         state::{breakers::Pass, circuits::Evidence},
     },
@@ -140,7 +141,7 @@ impl Pipeline {
             tracking.lacks_permit.store(lacks_permit, Relaxed);
         }
         let guards = Guards { call: call_guard, lock: lock.as_mut() };
-        let Some(attempt) =
+        let Some(mut attempt) =
             run_attempt(context, registered, &self.in_flight, (delivery, decoded), guards).await
         else {
             return Disposition::Aborted;
@@ -150,12 +151,12 @@ impl Pipeline {
         if !shared.shutdown.is_cancelled() {
             record_end(context, registered, &attempt.outcome, pass);
         }
-        match &attempt.outcome {
+        match &mut attempt.outcome {
             Outcome::Failed { kind: JobErrorKind::RateLimited(delay), reason, .. } => {
                 shared.pauses.pause_for_rate_limit(queue, *delay, reason);
             }
             Outcome::Failed { kind: JobErrorKind::KeyLimited(delay), reason, .. } => {
-                pause_key(context, handler, attempt.delivery.envelope(), *delay, reason);
+                *delay = pause_key(context, handler, attempt.delivery.envelope(), *delay, reason);
             }
             Outcome::Cancelled(with) => {
                 context.discard_outcome = JobOutcome::Cancelled;
@@ -320,6 +321,11 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
             () = lost => {}
             () = tokio::time::sleep(pause) => {}
         }
+    }
+    if let Outcome::LeftToOtherWorker(reason) = &outcome
+        && let Some(verdict) = defer_unreadable(context, &*delivery, reason)
+    {
+        return apply_unless_cancelled(context, delivery, verdict).await;
     }
     let verdict = judge(outcome, || Case {
         envelope: delivery.envelope(),

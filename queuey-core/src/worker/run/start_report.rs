@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::{
     Delivery, clock,
-    handler::layer::OnPassed,
+    handler::{effect_calls::EffectCalls, layer::OnPassed},
     observe::{Observation, Observers, Subject},
     permits::guard::CallGuard,
     worker::{
@@ -89,7 +89,13 @@ impl<'a, 'b> AttemptObserver<'a, 'b> {
             start.report(counters, context.observers);
             None
         };
-        *in_flight.attempt() = Some(RunningAttempt { delivery, started_at, output: None, threads: None });
+        *in_flight.attempt() = Some(RunningAttempt {
+            delivery,
+            started_at,
+            output: None,
+            threads: None,
+            effect_calls: EffectCalls::default(),
+        });
         AttemptObserver {
             context,
             in_flight,

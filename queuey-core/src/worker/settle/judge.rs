@@ -34,6 +34,8 @@ pub(crate) enum Outcome {
     Held,
     /// A layer can't run the job yet, and lets it wait on the broker.
     Postponed(Postponement),
+    /// The handler has met a value that only another release can read, for this reason.
+    LeftToOtherWorker(String),
     /// The payload can't be decoded as the job. `reason` may quote the payload, so only `location` is logged.
     Undecodable {
         reason: String,
@@ -46,7 +48,10 @@ impl Outcome {
     pub(crate) fn run_end(&self, job: Subject<'_>) -> Option<RunEnd<'_>> {
         use JobErrorKind::{Discard, Fatal, RetryAfter, Retryable};
         match self {
-            Outcome::Held | Outcome::Postponed(_) | Outcome::Failed { pause: Some(_), .. } => None,
+            Outcome::Held
+            | Outcome::Postponed(_)
+            | Outcome::LeftToOtherWorker(_)
+            | Outcome::Failed { pause: Some(_), .. } => None,
             Outcome::Succeeded | Outcome::Produced(_) | Outcome::Failed { kind: Discard, .. } => {
                 Some(RunEnd::Success)
             }
@@ -75,7 +80,7 @@ impl Outcome {
             Outcome::Succeeded | Outcome::Produced(_) | Outcome::Held | Outcome::Postponed(_) => None,
             Outcome::Failed { failure, .. } => Some(*failure),
             Outcome::Cancelled(_) => Some(Failure::Error),
-            Outcome::Undecodable { .. } => Some(Failure::Decode),
+            Outcome::Undecodable { .. } | Outcome::LeftToOtherWorker(_) => Some(Failure::Decode),
         }
     }
 }
@@ -142,6 +147,7 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
             let case = case();
             return Verdict::postpone(case.envelope, case.redeliveries, delay, reason);
         }
+        Outcome::LeftToOtherWorker(reason) => return Verdict::dead(DeadLetterCause::NoHandler, reason),
         Outcome::Failed { kind, reason, pause, .. } => (kind, reason, pause),
     };
     let case = &case();

@@ -5,7 +5,7 @@ mod moved;
 pub(crate) mod breaker;
 pub(crate) mod decide;
 mod screen;
-mod unhandled;
+pub(crate) mod unhandled;
 pub(crate) mod skip;
 pub(crate) mod run_lock;
 mod timer;

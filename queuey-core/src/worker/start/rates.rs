@@ -20,6 +20,7 @@ use crate::{
         },
         delivery::{Execution, Pending},
         handlers::registry::RegisteredHandler,
+        log::log,
         panic::catch_panic,
         settings::ConsumedQueue,
         settle::{context::DeliveryContext, operations::notify_if_lost},
@@ -40,6 +41,9 @@ const NO_LEADER_DELAY: Duration = Duration::from_secs(2);
 
 /// Length from which the pause of a key is worth a warning.
 const MIN_LOGGED_PAUSE: Duration = Duration::from_secs(5 * 60);
+
+/// Longest pause of a concurrency key. It covers a monthly quota.
+const MAX_STORED_PAUSE: Duration = Duration::from_hours(31 * 24);
 
 /// The way in which a job gets its permit.
 pub(super) enum Permit {
@@ -257,28 +261,45 @@ impl Rates {
     }
 }
 
-/// Pauses the first of these that a job has: its rate key, its concurrency key, the key of its breaker, or its type.
+/// Pauses the first of these that a job has: its rate key, its concurrency key, the key of its breaker, or its type. Returns the
+/// delay of the job, which is cut with the pause of a concurrency key.
 pub(crate) fn pause_key(
     context: &DeliveryContext<'_>,
     handler: usize,
     job: &Envelope,
-    delay: Duration,
+    mut delay: Duration,
     reason: &str,
-) {
+) -> Duration {
     let state = context.state;
     let registered = context.shared.settings.registry.get(handler);
-    let describe = |key: Option<&str>| new_pause(registered.job, key.unwrap_or_default(), reason, delay);
+    let describe =
+        |key: Option<&str>, delay| new_pause(registered.job, key.unwrap_or_default(), reason, delay);
     let has_stored_key = registered.job_concurrency.is_some_and(|concurrency| concurrency.has_key);
-    let is_new = if let Some(limit) = key_limit(registered, job) {
-        state.key_pauses.pause_key(&limit, describe(rate_key(registered, job).as_deref()))
+    let rate_key = rate_key(registered, job).filter(|key| !key.is_empty());
+    let breaker_key = registered.breaker_key(job);
+    // A rate without a key stands for the whole type.
+    let pauses_rate =
+        rate_key.is_some() || !has_stored_key && breaker_key.as_deref().is_none_or(str::is_empty);
+    let is_new = if let Some(limit) = key_limit(registered, job).filter(|_| pauses_rate) {
+        state.key_pauses.pause_key(&limit, describe(rate_key.as_deref(), delay))
     } else if let Some(tracking) = context.tracking.as_ref().filter(|_| has_stored_key) {
+        if delay > MAX_STORED_PAUSE {
+            log!(
+                warn,
+                context.job,
+                ?delay,
+                reason,
+                "the pause of the job's key is cut to 31 days: give `key_limited` a length of time, and not a Unix time"
+            );
+            delay = MAX_STORED_PAUSE;
+        }
         tracking.key_pause.set((delay, shorten(reason))).is_ok()
     } else {
-        let key = registered.breaker_key(job);
         let is_own = |state: &&QueueState| registered.queues.iter().any(|(name, _)| *name == state.name);
         let mut is_new = false;
         for state in context.shared.states.iter().filter(is_own).chain([state]) {
-            is_new |= state.local_pauses.pause(registered.job, key.clone(), describe(key.as_deref()));
+            let listed = describe(breaker_key.as_deref(), delay);
+            is_new |= state.local_pauses.pause(registered.job, breaker_key.clone(), listed);
         }
         is_new
     };
@@ -288,6 +309,7 @@ pub(crate) fn pause_key(
             "a handler has paused the key of its job; `queuey rate-keys` lists and resumes it"
         );
     }
+    delay
 }
 
 fn rate_key(handler: &RegisteredHandler, job: &Envelope) -> Option<String> {

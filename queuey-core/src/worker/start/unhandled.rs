@@ -10,6 +10,7 @@ use crate::{
     clock,
     control::{Problem, ProblemKind},
     duration::format_short,
+    error::truncate_for_log,
     events::{Failure, unread},
     job::payload::describe_dropped,
     worker::{
@@ -83,35 +84,68 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
         let problem = describe_unbound(kind, job_type);
         shared.outages.note(Topic::Source, (queue.name, "unbound"), problem, UNBOUND_EVENT_TTL);
     }
-    let since = waiting_since(context, delivery, now);
-    let waited = Duration::from_millis(now.saturating_sub(since));
     // `build()` prepares delays only for queues with handlers. A job without a name has no handler in any
     // worker.
-    let may_wait =
-        !job_type.is_empty() && shared.settings.registry.iter().any(|handler| handler.queue == queue.name);
-    match unhandled_delay(waited, shared.settings.handler_wait) {
-        Some(delay) if may_wait => {
-            if shared.warned_job_types.should_warn(job_type) {
-                let (cause, lack) = match field {
-                    Some(_) => (reason.clone(), "that field"),
-                    None if lacks_signal => (reason.clone(), "that signal"),
-                    None => (format!("this worker has no handler for the job{route}"), "a handler"),
-                };
-                log!(
-                    warn,
-                    context.job,
-                    "{cause}: it waits up to {} for a worker with {lack}, and then becomes a dead letter",
-                    format_short(shared.settings.handler_wait)
-                );
-            }
-            // An event with another routing key has a report of its own.
-            if route.is_empty() {
-                context.state.unhandled_job.lock().note(job_type, waited, delay, now);
-            }
-            let next = envelope.unhandled(since, envelope.priority_after_deferral(&queue.config));
-            Verdict { settlement: Settlement::Defer { next, delay }, reason }
+    let may_wait = !job_type.is_empty() && registry.iter().any(|handler| handler.queue == queue.name);
+    let (cause, lack) = match field {
+        Some(_) => (reason.clone(), "that field"),
+        None if lacks_signal => (reason.clone(), "that signal"),
+        None => (format!("this worker has no handler for the job{route}"), "a handler"),
+    };
+    // An event with another routing key has a report of its own.
+    let wait =
+        Wait { since_ms: waiting_since(context, delivery, now), cause, lack, is_reported: route.is_empty() };
+    match may_wait.then(|| wait.defer(context, envelope)).flatten() {
+        Some((next, delay)) => Verdict { settlement: Settlement::Defer { next, delay }, reason },
+        None => Verdict::dead(DeadLetterCause::NoHandler, reason),
+    }
+}
+
+/// Defers a job whose handler has met a value that it can't read whole. Returns `None` after the time limit.
+pub(crate) fn defer_unreadable(
+    context: &DeliveryContext<'_>,
+    delivery: &dyn Delivery,
+    reason: &str,
+) -> Option<Verdict> {
+    let since_ms = own_wait_since(delivery, clock::now_ms());
+    let cause = truncate_for_log(reason).into_owned();
+    let wait = Wait { since_ms, cause, lack: "a type for that value", is_reported: true };
+    let (mut next, delay) = wait.defer(context, delivery.envelope())?;
+    next.record_deferral(reason);
+    Some(Verdict { settlement: Settlement::Defer { next, delay }, reason: reason.to_owned() })
+}
+
+/// A job's wait for another worker.
+struct Wait {
+    since_ms: u64,
+    /// The start of the warning.
+    cause: String,
+    /// The thing that the other worker must have.
+    lack: &'static str,
+    /// True if health names the job after a while.
+    is_reported: bool,
+}
+
+impl Wait {
+    /// Reports the wait, and returns the job's next message with its delay. Returns `None` after the time limit.
+    fn defer(self, context: &DeliveryContext<'_>, job: &Envelope) -> Option<(Envelope, Duration)> {
+        let Wait { since_ms, cause, lack, is_reported } = self;
+        let DeliveryContext { shared, queue, .. } = context;
+        let now = clock::now_ms();
+        let waited = Duration::from_millis(now.saturating_sub(since_ms));
+        let delay = unhandled_delay(waited, shared.settings.handler_wait)?;
+        if shared.warned_job_types.should_warn(context.job.job_type) {
+            log!(
+                warn,
+                context.job,
+                "{cause}: it waits up to {} for a worker with {lack}, and then becomes a dead letter",
+                format_short(shared.settings.handler_wait)
+            );
         }
-        _ => Verdict::dead(DeadLetterCause::NoHandler, reason),
+        if is_reported {
+            context.state.unhandled_job.lock().note(context.job.job_type, waited, delay, now);
+        }
+        Some((job.unhandled(since_ms, job.priority_after_deferral(&queue.config)), delay))
     }
 }
 
@@ -129,15 +163,20 @@ fn describe_unbound(kind: ProblemKind, job_type: &str) -> Problem {
 /// Returns the time since which a job has waited for a handler.
 fn waiting_since(context: &DeliveryContext<'_>, delivery: &dyn Delivery, now: u64) -> u64 {
     let job = delivery.envelope();
-    // Time spent behind other jobs in the queue does not count as waiting for a handler.
-    let in_backlog = clock::millis(delivery.overdue().unwrap_or_default());
-    let own = job.unhandled_since_ms.map_or(now, |since| since.saturating_add(in_backlog).min(now));
+    let own = own_wait_since(delivery, now);
     if shard_of(delivery).is_none() && job.key_limit().is_none() {
         return own;
     }
     let of_type = context.state.missing_handlers.lock().note(&job.job_type, own, now);
     let arrived = job.enqueued_at_ms.max(job.due_at_ms.unwrap_or(0));
     of_type.max(arrived).min(own)
+}
+
+/// Returns that time as the job's own message has it.
+fn own_wait_since(delivery: &dyn Delivery, now: u64) -> u64 {
+    // Time spent behind other jobs in the queue does not count as waiting for a handler.
+    let in_backlog = clock::millis(delivery.overdue().unwrap_or_default());
+    delivery.envelope().unhandled_since_ms.map_or(now, |since| since.saturating_add(in_backlog).min(now))
 }
 
 /// Replaces a message that was unreadable by its job, or makes it a dead letter. Returns `None` for any other job,

@@ -15,6 +15,9 @@ use crate::{clock, control::PausedKey};
 /// Longest deferral of a job whose key is paused, in seconds.
 const MAX_DELAY: u64 = 4_096;
 
+/// Maximum number of paused keys of one type. The next job of a forgotten key runs, and pauses it again.
+const MAX_KEYS: usize = 10_000;
+
 /// The pauses of one queue.
 #[derive(Default)]
 pub(crate) struct LocalPauses {
@@ -55,6 +58,9 @@ impl LocalPauses {
         of_type.until = of_type.until.max(until);
         if of_type.keys.len().is_power_of_two() {
             of_type.keys.retain(|_, pause| pause.until > now);
+        }
+        if of_type.keys.len() >= MAX_KEYS {
+            of_type.forget_shortest();
         }
         let known = of_type.keys.get(&key).filter(|known| known.until > now);
         let is_new = known.is_none();
@@ -116,5 +122,35 @@ impl LocalPauses {
             Some((*job_type, clock::now_ms().saturating_sub(since_ms)))
         };
         self.types.lock().iter().filter_map(wait_of).collect()
+    }
+}
+
+impl OfType {
+    /// Forgets the tenth of the keys whose pauses end first. One at a time would take a search for each new pause.
+    fn forget_shortest(&mut self) {
+        let mut ends = Vec::from_iter(self.keys.iter().map(|(key, pause)| (pause.until, key.clone())));
+        let (shortest, ..) = ends.select_nth_unstable(MAX_KEYS / 10);
+        for (_, key) in shortest.iter().filter(|(_, key)| key.is_some()) {
+            self.keys.remove(key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::worker::state::key_pauses::new_pause;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_keys_are_bounded_and_the_longest_pauses_stay() {
+        let pauses = LocalPauses::default();
+        for key in 0..2 * MAX_KEYS {
+            let delay = Duration::from_hours(if key == 0 { 2 } else { 1 });
+            pauses.pause("call", Some(key.to_string()), new_pause("call", "", "", delay));
+            assert!(pauses.types.lock()["call"].keys.len() <= MAX_KEYS);
+        }
+        for key in [0, 2 * MAX_KEYS - 1] {
+            assert!(pauses.delay_of("call", || Some(key.to_string())).is_some(), "{key}");
+        }
     }
 }

@@ -129,7 +129,7 @@ pub(super) trait AnyPool: Send + Sync {
     fn connect_once(&self) -> BoxFuture<'static, Result<()>>;
 
     /// Returns a further pool of one connection, with the same hooks.
-    fn outside(&self) -> Arc<dyn AnyPool>;
+    fn outside(&self, idle_timeout: Option<Duration>) -> Arc<dyn AnyPool>;
 
     fn listen<'a>(&'a self, commits: Commits<'a>) -> BoxFuture<'a, Result<()>>;
 }
@@ -233,13 +233,13 @@ impl<DB: Database> AnyPool for sqlx::Pool<DB> {
         })
     }
 
-    fn outside(&self) -> Arc<dyn AnyPool> {
+    fn outside(&self, idle_timeout: Option<Duration>) -> Arc<dyn AnyPool> {
         let options = self
             .options()
             .clone()
             .min_connections(0)
             .max_connections(1)
-            .idle_timeout(None)
+            .idle_timeout(idle_timeout)
             .max_lifetime(None);
         Arc::new(options.connect_lazy_with((*self.connect_options()).clone()))
     }

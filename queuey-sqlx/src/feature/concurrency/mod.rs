@@ -14,13 +14,17 @@ use crate::{
         limits,
         limits::{KeyRows, ScopedKey},
         outbox,
-        outbox::held,
+        outbox::{
+            held,
+            held::{NewRow, Turn},
+        },
     },
 };
 
 mod places;
 mod effects;
 mod release;
+pub(crate) mod unique_keys;
 pub(crate) mod schedules;
 pub(crate) mod upkeep;
 pub(crate) mod overview;
@@ -84,13 +88,18 @@ impl LockedLimits {
     }
 
     /// Stores the jobs that workers take off the broker.
-    pub(crate) async fn store_held(
+    pub(crate) async fn store_held<'a>(
         &mut self,
         tx: &mut Transaction<'_>,
-        requests: &[StatusRequest],
+        requests: &'a [StatusRequest],
     ) -> Result<()> {
         let rows = Vec::from_iter(requests.iter().filter_map(|request| self.hold(request)));
-        held::insert(tx, &rows).await
+        held::insert(tx, &rows).await?;
+        let key_and_job = |row: &NewRow<'a>| match row.turn {
+            Turn::Held(line, _) => Some((line.key, row.job)),
+            Turn::At(_) => None,
+        };
+        self.keep_unique_keys(tx, &Vec::from_iter(rows.iter().filter_map(key_and_job))).await
     }
 
     /// Releases the held jobs that have room, and writes the keys. Returns the number of released jobs.

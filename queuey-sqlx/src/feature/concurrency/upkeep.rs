@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use queuey_core::{Concurrency, store::sql_millis as millis};
+use queuey_core::{Concurrency, Envelope, store::sql_millis as millis};
 use uuid::Uuid;
 
 use crate::{
@@ -14,6 +14,7 @@ use crate::{
         limits,
         limits::ScopedKey,
         outbox::{held, held::Turn},
+        time::duration_of,
     },
 };
 
@@ -25,6 +26,8 @@ pub(crate) struct Applicant {
     pub(crate) due_at: i64,
     /// The row's rank if it is held.
     pub(crate) rank: Rank,
+    /// The job if it is unique.
+    pub(crate) unique: Option<Box<Envelope>>,
 }
 
 /// Admits or holds each row, unless another relay has taken it. Returns the number of held rows.
@@ -36,6 +39,8 @@ pub(crate) async fn admit_or_hold(tx: &mut Transaction<'_>, applicants: &[Applic
     let mut keys = LockedLimits::lock(tx, &needed, BTreeSet::new()).await?;
     let turns = Vec::from_iter(applicants.iter().filter_map(|it| Some((it.row, it.take_turn(&mut keys)?))));
     held::set_turns(tx, &turns).await?;
+    let unique = applicants.iter().filter_map(|it| Some((it.limited.key.id, it.unique.as_deref()?)));
+    keys.keep_unique_keys(tx, &Vec::from_iter(unique)).await?;
     keys.finish(tx).await?;
     Ok(turns.iter().filter(|(_, turn)| matches!(turn, Turn::Held(..))).count())
 }
@@ -75,15 +80,21 @@ pub(crate) async fn set_limit(
     pool.repeat_while_locked(LockWait::Full, setting).await
 }
 
-/// Pauses a key, unless it has a longer pause.
-pub(crate) async fn pause_key(pool: &Pool, key: &ScopedKey, delay: Duration, reason: &str) -> Result<()> {
+/// Pauses a key, unless it has a longer pause. Returns the time that this has added.
+pub(crate) async fn pause_key(
+    pool: &Pool,
+    key: &ScopedKey,
+    delay: Duration,
+    reason: &str,
+) -> Result<Duration> {
     let pausing = || {
         transact!(pool, Mode::WRITE, |tx| {
             let mut keys = LockedLimits::lock(tx, &[key], BTreeSet::new()).await?;
-            if keys.rows.get_mut(&key.id).is_some_and(|row| row.pause(millis(delay))) {
+            let added = keys.rows.get_mut(&key.id).map_or(0, |row| row.pause(millis(delay)));
+            if added > 0 {
                 limits::set_pause_reason(tx, key.id, reason).await?;
             }
-            keys.finish(tx).await.map(drop)
+            keys.finish(tx).await.map(|_| duration_of(added))
         })
     };
     pool.repeat_while_locked(LockWait::Full, pausing).await

@@ -4,3 +4,4 @@ pub(crate) mod decide;
 pub(crate) mod batch;
 pub(crate) mod claim;
 pub(crate) mod owned;
+pub(crate) mod effects;

@@ -27,6 +27,9 @@ use crate::{
 
 mod rules;
 
+use rules::Recipient;
+pub(crate) use rules::Signal;
+
 /// Maximum size of the JSON of a signal, a cursor or an answer.
 pub(crate) const MAX_JSON_BYTES: usize = 64 * 1024;
 
@@ -38,11 +41,17 @@ pub(crate) struct Address<'a> {
     /// The owners that the job's status may have.
     owners: Vec<OwnerId>,
     name: &'a str,
+    recipient: Recipient,
 }
 
 impl<'a> Address<'a> {
-    /// Names the wait of a job that any release of type `J` may have enqueued.
-    pub(crate) fn of_type<J: Job>(job_id: Uuid, scope: &str, name: &'a str) -> Result<Self> {
+    /// Names the wait of a job without a status, which any release of type `J` may enqueue. `others` are the statuses of other jobs with its id.
+    pub(crate) fn of_type<J: Job>(
+        job_id: Uuid,
+        scope: &str,
+        name: &'a str,
+        others: &[JobRow],
+    ) -> Result<Self> {
         let mut queues = Vec::from_iter(queues_of::<J>().map(|queue| queue.name().to_owned()));
         let set = SetIdentity::of::<J::Queue>();
         queues.extend(queues.clone().iter().flat_map(|queue| set.aliases(queue)));
@@ -50,9 +59,11 @@ impl<'a> Address<'a> {
         for job_type in [J::NAME].iter().chain(J::ALIASES) {
             owners.extend(queues.iter().map(|queue| OwnerId::new(job_id, scope, queue, job_type)));
         }
+        // An owner derives from a guess, which may be the same for a set with a nested prefix.
+        owners.retain(|owner| others.iter().all(|it| it.queue_set.is_empty() || OwnerId::of(it) != *owner));
         owners.sort_unstable();
         owners.dedup();
-        check_name(name).map(|()| Address { job_id, owners, name })
+        check_name(name).map(|()| Address { job_id, owners, name, recipient: Recipient::Unknown })
     }
 
     pub(crate) fn of_status(status: &JobRow, name: &'a str) -> Result<Self> {
@@ -60,15 +71,16 @@ impl<'a> Address<'a> {
             job_id: status.id_of_job(),
             owners: vec![OwnerId::of(status)],
             name,
+            recipient: Recipient::of(status),
         })
     }
 
-    /// Sends the text of a JSON value. The caller must tell the relays unless the signal was only [kept](SignalReceipt::Kept).
-    pub(crate) async fn send(&self, tx: &mut Transaction<'_>, json: &str) -> Result<SignalReceipt> {
-        if json.len() > MAX_JSON_BYTES {
-            return Err(Error::SignalTooLarge { size: json.len() });
+    /// Sends a signal. The caller must tell the relays if the receipt [may have woken](may_have_woken) the job.
+    pub(crate) async fn send(&self, tx: &mut Transaction<'_>, signal: Signal<'_>) -> Result<SignalReceipt> {
+        if signal.json.len() > MAX_JSON_BYTES {
+            return Err(Error::SignalTooLarge { size: signal.json.len() });
         }
-        self.change(tx, |rows| rules::send(rows, json)).await
+        self.change(tx, |rows| rules::send(rows, signal, self.recipient)).await
     }
 
     /// Lets the deadline pass now. Returns `false` unless the job waits.
@@ -103,6 +115,11 @@ impl<'a> Address<'a> {
         asleep::wake(tx, &Vec::from_iter(ended.filter_map(|(_, row)| row.outbox_row))).await?;
         Ok(result)
     }
+}
+
+/// Returns `true` if a sender may have ended a wait, by its signal or by finding the deadline or the job's end.
+pub(crate) fn may_have_woken(receipt: SignalReceipt) -> bool {
+    !matches!(receipt, SignalReceipt::Kept | SignalReceipt::Unknown | SignalReceipt::AlreadySignalled)
 }
 
 pub(crate) fn check_name(name: &str) -> Result<()> {

@@ -1,8 +1,8 @@
 //! The rules by which a wait gets its outcome. Pure: the time is a field.
 
-use queuey_core::status::{SignalReceipt, WaitOutcome};
+use queuey_core::status::{JobState, SignalReceipt, WaitOutcome};
 
-use crate::table::signals::SignalRow;
+use crate::table::{jobs::job_row::JobRow, signals::SignalRow};
 
 /// Time for which a signal waits for the status of its job, and between two checks that this status still exists.
 const ORPHAN_CHECK_MS: i64 = 7 * 86_400_000;
@@ -52,33 +52,85 @@ impl SignalRow {
             self.outcome = WaitOutcome::Deadline;
         }
     }
+
+    /// Returns `true` if a signal that a worker can't read may be replaced while its job waits for another worker. Any other may
+    /// be right for the next release, and its sender was told that it has counted.
+    pub(crate) fn is_replaceable_at_once(&self, parses: bool) -> bool {
+        self.is_by_operator && !parses
+    }
+
+    /// Returns `true` if a signal that no worker has read may be replaced. A program's new field only needs its release.
+    pub(crate) fn is_replaceable_in_dead_letter(&self, parses: bool) -> bool {
+        self.is_by_operator || !parses
+    }
+
+    fn take(&mut self, signal: Signal<'_>) {
+        self.outcome = WaitOutcome::Signal;
+        self.value = Some(signal.json.to_owned());
+        self.is_by_operator = signal.is_by_operator;
+        self.sent_at = self.now;
+        // The check at the deadline stays, in case the wake has missed its row.
+        if self.outbox_row.is_none() {
+            self.check_at = self.now + ORPHAN_CHECK_MS;
+        }
+    }
 }
 
-/// Gives the rows of one wait this value, unless an earlier outcome stands.
-pub(super) fn send(rows: &mut [SignalRow], value: &str) -> SignalReceipt {
-    rows.iter_mut().for_each(SignalRow::apply_deadline);
-    let has = |outcome| rows.iter().any(|row| row.outcome == outcome);
-    let receipt = if has(WaitOutcome::Unreadable) {
-        SignalReceipt::Replaced
-    } else if has(WaitOutcome::Signal) {
-        SignalReceipt::AlreadySignalled
-    } else if has(WaitOutcome::Deadline) {
-        SignalReceipt::TimedOut
-    } else if has(WaitOutcome::Ended) {
-        SignalReceipt::Ended
-    } else if rows.iter().any(SignalRow::is_awaited) {
-        SignalReceipt::Woken
-    } else {
-        SignalReceipt::Kept
-    };
-    for row in rows.iter_mut().filter(|_| receipt.has_counted()) {
-        row.outcome = WaitOutcome::Signal;
-        row.value = Some(value.to_owned());
-        row.sent_at = row.now;
-        // The check at the deadline stays, in case the wake has missed its row.
-        if row.outbox_row.is_none() {
-            row.check_at = row.now + ORPHAN_CHECK_MS;
+/// A value on its way to a wait.
+#[derive(Clone, Copy)]
+pub(crate) struct Signal<'a> {
+    pub(crate) json: &'a str,
+    pub(crate) is_by_operator: bool,
+}
+
+/// The job of a signal, as its sender finds it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Recipient {
+    Open,
+    Dead,
+    Ended,
+    Unknown,
+}
+
+impl Recipient {
+    pub(super) fn of(status: &JobRow) -> Self {
+        let is_cancelled = status.is_cancelling || status.cancelled_run == Some(status.run);
+        match status.state {
+            JobState::Dead if !status.is_cancelling => Recipient::Dead,
+            state if state.is_final() || is_cancelled => Recipient::Ended,
+            _ => Recipient::Open,
         }
+    }
+}
+
+/// Gives the rows of one wait this signal, unless an earlier outcome stands or the job has ended.
+pub(super) fn send(rows: &mut [SignalRow], signal: Signal<'_>, mut recipient: Recipient) -> SignalReceipt {
+    // An operator repairs a dead letter before its replay.
+    if recipient == Recipient::Dead && signal.is_by_operator {
+        recipient = Recipient::Open;
+    }
+    for row in rows.iter_mut() {
+        row.apply_deadline();
+        // The end of the job has skipped the row if another sender had locked it.
+        if matches!(recipient, Recipient::Dead | Recipient::Ended) {
+            row.end();
+        }
+    }
+    let has = |outcome| rows.iter().any(|row| row.outcome == outcome);
+    let receipt = match recipient {
+        _ if has(WaitOutcome::Signal) => SignalReceipt::AlreadySignalled,
+        _ if has(WaitOutcome::Deadline) => SignalReceipt::TimedOut,
+        Recipient::Dead => SignalReceipt::Dead,
+        Recipient::Ended => SignalReceipt::Ended,
+        _ if has(WaitOutcome::Ended) => SignalReceipt::Ended,
+        _ if has(WaitOutcome::Unreadable) => SignalReceipt::Replaced,
+        // The snapshot of a long transaction may lack the status of a sleeping job.
+        _ if rows.iter().any(SignalRow::is_awaited) => SignalReceipt::Woken,
+        Recipient::Open => SignalReceipt::Kept,
+        Recipient::Unknown => SignalReceipt::Unknown,
+    };
+    if receipt.has_counted() || receipt == SignalReceipt::Unknown {
+        rows.iter_mut().for_each(|row| row.take(signal));
     }
     receipt
 }
@@ -95,6 +147,10 @@ mod tests {
         row
     }
 
+    fn send_to(recipient: Recipient, row: &mut SignalRow, json: &str) -> SignalReceipt {
+        send(slice::from_mut(row), Signal { json, is_by_operator: false }, recipient)
+    }
+
     #[test]
     fn in_any_order_the_first_outcome_stands_and_only_its_sender_is_told_so() {
         for seed in 0..2_000 {
@@ -107,7 +163,7 @@ mod tests {
                 match random.u8(0..3) {
                     0 => {
                         let is_late = row.deadline.is_some_and(|deadline| deadline <= row.now);
-                        if send(slice::from_mut(&mut row), &step.to_string()).has_counted() {
+                        if send_to(Recipient::Open, &mut row, &step.to_string()).has_counted() {
                             assert!(!is_late, "seed {seed}");
                             counted.push(step.to_string());
                         }
@@ -126,7 +182,7 @@ mod tests {
     #[test]
     fn a_signal_without_a_status_is_kept_for_a_week() {
         let mut row = row_at(5);
-        assert_eq!(send(slice::from_mut(&mut row), "1"), SignalReceipt::Kept);
+        assert_eq!(send_to(Recipient::Unknown, &mut row, "1"), SignalReceipt::Unknown);
         row.now = row.check_at;
         assert_eq!(row.now, 5 + ORPHAN_CHECK_MS);
         assert!(row.clone().check(true));

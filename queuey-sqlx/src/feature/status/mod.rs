@@ -11,6 +11,7 @@ pub(crate) mod adding;
 pub(crate) mod locking;
 pub(crate) mod copies;
 pub(crate) mod reading;
+pub(crate) mod recipient;
 
 /// Default time for which an ended job or group keeps its row.
 pub(crate) const DEFAULT_RETENTION: Duration = Duration::from_secs(7 * 86_400);

@@ -47,6 +47,16 @@ const WITH_TAGS: Patience = Patience { pause: Duration::from_secs(1), for_skippe
 /// A locked member is probably that of a batch, and the application waits.
 const WITH_GROUPS: Patience = Patience { pause: Duration::from_millis(20), for_skipped: TIMEOUT };
 
+/// The application waits for a cancellation, and workers mark the same pages.
+const WITH_SIGNALS: Patience = Patience { pause: WITH_GROUPS.pause, for_skipped: WITH_TAGS.for_skipped };
+
+/// The jobs that a pass over a cancellation marks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Choice {
+    All,
+    WithSignals,
+}
+
 impl Statuses {
     /// Ends the waiting jobs to which cancellations apply, by their ids and by their tags.
     pub(crate) async fn cancel_jobs(
@@ -55,18 +65,32 @@ impl Statuses {
         cancelled: &Cancelled,
     ) -> Result<(), BoxError> {
         let target = Target::RowOf(cancelled.application.clone());
-        let by_id = |it: &Cancellation| {
-            StatusRequest::new(it.key, target.clone(), Change::Cancel(Cause::Id, it.at_ms))
-        };
+        let by_id = |it| request_by_id(it, &target);
         let by_tag = async {
             let mut marking = Marking::new(self, WITH_TAGS);
-            let marked = self.mark_tagged(&mut marking, &cancelled.cancellations, &target).await;
+            let marked = self.mark_tagged(&mut marking, &cancelled.cancellations, &target, Choice::All).await;
             marking.finish(marked).await
         };
         let (by_id, by_tag) =
             tokio::join!(batches.request_all(cancelled.cancellations.iter().map(by_id).collect()), by_tag);
         by_id?;
         Ok(by_tag?)
+    }
+
+    /// Ends those of the waiting jobs that take signals, so that no later signal counts. The workers end the others.
+    pub(crate) async fn cancel_jobs_with_signals(&self, cancelled: &Cancelled) -> Result<()> {
+        let Cancelled { application, cancellations } = cancelled;
+        let target = Target::RowOf(application.clone());
+        let mut marking = Marking::new(self, WITH_SIGNALS);
+        let marked = async {
+            let ids =
+                self.choose(cancellations.iter().map(|it| it.key).collect(), Choice::WithSignals).await?;
+            let chosen = cancellations.iter().filter(|it| ids.contains(&it.key));
+            marking.add_page(&Vec::from_iter(chosen.map(|it| request_by_id(it, &target)))).await?;
+            self.mark_tagged(&mut marking, cancellations, &target, Choice::WithSignals).await
+        };
+        let marked = marked.await;
+        marking.finish(marked).await
     }
 
     /// Cancels a group and its open members. Returns `false` if the group is unknown, has succeeded or has another scope.
@@ -109,10 +133,14 @@ impl Statuses {
         marking: &mut Marking<'_>,
         cancellations: &[Cancellation],
         target: &Target,
+        choice: Choice,
     ) -> Result<()> {
         let mut search = TagSearch::start(&self.pool, cancellations).await?;
         while let Some((Cancellation { key, at_ms }, page)) = search.next_page(MarkKind::Status).await? {
-            let ids = Vec::from_iter(page.iter().map(|tagged| tagged.id));
+            let ids = self.choose(page.iter().map(|tagged| tagged.id).collect(), choice).await?;
+            if ids.is_empty() {
+                continue;
+            }
             let tags = transact!(&self.pool, Mode::Read, |tx| jobs::read_tags(tx, &ids).await).await?;
             let request = |tagged: &TaggedId| {
                 let cause = cause_of(tagged, key, tags.get(&tagged.id)?)?;
@@ -121,6 +149,13 @@ impl Statuses {
             marking.add_page(&Vec::from_iter(page.iter().filter_map(request))).await?;
         }
         Ok(())
+    }
+
+    async fn choose(&self, ids: Vec<Uuid>, choice: Choice) -> Result<Vec<Uuid>> {
+        if choice == Choice::All {
+            return Ok(ids);
+        }
+        transact!(&self.pool, Mode::Read, |tx| jobs::open_with_signals(tx, &ids).await).await
     }
 
     /// Returns `true` if a member has a long delay left.
@@ -170,6 +205,10 @@ impl Statuses {
         }
         Ok(())
     }
+}
+
+fn request_by_id(cancellation: &Cancellation, target: &Target) -> StatusRequest {
+    StatusRequest::new(cancellation.key, target.clone(), Change::Cancel(Cause::Id, cancellation.at_ms))
 }
 
 /// Returns the cause for a status with these tags, unless the cancelled tag is that of a unique job with the same id.

@@ -60,6 +60,9 @@ impl<'a> Marking<'a> {
 
     /// Marks up to [`MAX_ROWS`] jobs, except for a few that are locked. Fails if most stay locked for [`TIMEOUT`].
     pub(super) async fn add_page(&mut self, requests: &[StatusRequest]) -> Result<()> {
+        if requests.is_empty() {
+            return Ok(());
+        }
         let pool = &self.statuses.pool;
         let terms = Terms { retention: self.statuses.retention, reach: Reach::Copies };
         let deadline = Instant::now() + TIMEOUT;

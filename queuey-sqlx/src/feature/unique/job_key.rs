@@ -76,6 +76,12 @@ impl JobKey {
         (!self.ends_at_start).then(|| KeyChange { effect, ..self.release() })
     }
 
+    /// Returns what the pause of a job's concurrency key does to its unique key, which then counts as a wait. The key of an
+    /// unstarted job still lapses with that job.
+    pub(crate) fn change_at_pause(job: &Envelope, pause: Duration) -> Option<KeyChange> {
+        Self::of(job).filter(|key| key.lifetime.is_none() || job.has_started())?.change_at_wait(pause)
+    }
+
     /// Returns what the end of a started job does.
     pub(crate) fn change_at_end(self) -> Option<KeyChange> {
         (!self.ends_at_start).then(|| self.release())

@@ -19,6 +19,7 @@ use crate::{
         concurrency::upkeep::{Applicant, admit_or_hold},
         counters::count_error,
         status::identity::{Identity, Limited},
+        unique::job_key::JobKey,
     },
     outbox::{
         relay::{Engine, lanes::Task},
@@ -88,6 +89,7 @@ impl Engine {
             due_at: row.due_at,
             rank: Rank::of(job, None),
             limited,
+            unique: JobKey::of(job).map(|_| Box::new(job.clone())),
         })
     }
 

@@ -86,6 +86,18 @@ pub(crate) async fn read_well_formed(tx: &mut Transaction<'_>, ids: &[Uuid]) -> 
     Ok(select_any::<Result<JobRow>>(tx, "COLUMNS", ids).await?.into_iter().flatten().collect())
 }
 
+/// Reads rows on MySQL, with the changes of open transactions. The call must have no transaction itself.
+pub(crate) async fn read_uncommitted(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<JobRow>> {
+    // The level lasts for one statement.
+    tx.script("set transaction isolation level read uncommitted").await?;
+    read_well_formed(tx, ids).await
+}
+
+/// Reads an existing row on MySQL with a shared lock, unless another transaction has written it.
+pub(crate) async fn read_unless_locked(tx: &mut Transaction<'_>, id: Uuid) -> Result<Vec<JobRow>> {
+    select(tx, "COLUMNS", &[id], "lock in share mode skip locked").await
+}
+
 pub(crate) async fn read_success(tx: &mut Transaction<'_>, id: Uuid) -> Result<Success> {
     Ok(select(tx, "COLUMNS", &[id], "").await?.pop().unwrap_or_default())
 }
@@ -115,6 +127,14 @@ pub(crate) async fn lock_unlocked(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Res
 /// Returns those of the jobs that have yet to end.
 pub(crate) async fn read_open(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<OpenJob>> {
     select_open(tx, ids, "").await
+}
+
+/// Returns the ids of those of the jobs that have yet to end, and may take signals.
+pub(crate) async fn open_with_signals(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<Uuid>> {
+    let hint = tx.dialect.by_primary_key();
+    let sql =
+        format!("select id from queuey_jobs {hint} where id IN_KEYS and {IS_OPEN} and takes_signals <> 0");
+    query_keys(tx, &sql, ids).await
 }
 
 /// Locks those of the jobs that have yet to end, and that no other transaction has locked.

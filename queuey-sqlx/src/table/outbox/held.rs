@@ -5,10 +5,15 @@ use std::{
     fmt::Display,
 };
 
-use queuey_core::{Envelope, operate::PARKED_SUFFIX, outbox::QueueRows, store::sql_millis as millis};
+use queuey_core::{
+    Envelope,
+    operate::PARKED_SUFFIX,
+    outbox::QueueRows,
+    store::{UNIQUE_METADATA, sql_millis as millis},
+};
 use uuid::Uuid;
 
-use super::{by_due_time, for_rows, one_of_rows, text_of, with_ids};
+use super::{StoredJob, by_due_time, for_rows, one_of_rows, text_of, with_ids};
 use crate::{
     Result,
     database::{
@@ -149,6 +154,22 @@ pub(crate) async fn contains(tx: &mut Transaction<'_>, key: KeyId, job_id: Uuid)
         by_due_time(tx.dialect)
     );
     tx.exists(&sql, &values![first, first + SPAN, format!("%{job_id}%")]).await
+}
+
+/// Returns up to [`MAX_ROWS`] of the unique jobs that a key holds, each with its due time. They follow the due time and the row `after`.
+pub(crate) async fn unique_jobs(
+    tx: &mut Transaction<'_>,
+    key: KeyId,
+    after: Option<(i64, i64)>,
+) -> Result<Vec<(i64, StoredJob)>> {
+    let first = LineAddress { key, position: 0 }.due_time(Rank::FIRST);
+    let (due_at, row) = after.unwrap_or((first, i64::MIN));
+    let sql = format!(
+        "select due_at, COLUMNS from {} where due_at >= ? and due_at < ? and (due_at, id) > (?, ?) \
+         and envelope like '%\"{UNIQUE_METADATA}\":%' order by due_at, id limit {MAX_ROWS}",
+        by_due_time(tx.dialect)
+    );
+    tx.query(&sql, &values![due_at, first + SPAN, due_at, row]).await
 }
 
 /// Gives rows new turns. A row is [admitted](Tries::Admitted) unless it becomes held.

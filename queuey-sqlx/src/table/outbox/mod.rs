@@ -131,7 +131,13 @@ fn insert_of_tuples<'a>(rows: &'a [OutboxRow], scope: &'a str) -> (String, Vec<V
 
 /// Wakes the relays at the commit, if the database can.
 pub(crate) async fn notify_relays(tx: &mut Transaction<'_>) -> Result<()> {
-    tx.script(if tx.dialect == Dialect::Postgres { "notify queuey_outbox" } else { "" }).await
+    let sql = match tx.dialect {
+        Dialect::Postgres if tx.is_own() => "notify queuey_outbox",
+        // This fires the trigger of an enqueue. An application drops that to use `prepare transaction`, which refuses a `notify`.
+        Dialect::Postgres => "insert into queuey_outbox (envelope) select '' where false",
+        Dialect::MySql | Dialect::Sqlite => "",
+    };
+    tx.script(sql).await
 }
 
 /// Locks a row. Returns `None` if the row is missing or locked.

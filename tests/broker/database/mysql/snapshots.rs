@@ -195,10 +195,12 @@ async fn a_mark_and_a_cursor_pass_the_snapshot_but_the_statements_of_the_handler
     site.producer.enqueue(&Export(1)).await.unwrap();
     let run = worker.next().await;
     let mut late = begin_and_read(&site).await;
-    for (tx, begun) in
-        [(&mut site.pool.begin().await.unwrap(), Begun::First), (&mut late, Begun::AlreadyDone)]
+    let other_run = JobContext::new::<Export>(1, 1).with_job_id(run.ctx.job_id);
+    let mut early = site.pool.begin().await.unwrap();
+    for (tx, ctx, begun) in
+        [(&mut early, &other_run, Begun::First), (&mut late, &run.ctx, Begun::AlreadyDone)]
     {
-        assert_eq!(jobs.on(tx).begin_once(&run.ctx).await.unwrap(), begun);
+        assert_eq!(jobs.on(tx).begin_once(ctx).await.unwrap(), begun);
         jobs.on(tx).save_cursor(&run.progress, &format!("{begun:?}")).await.unwrap();
         if begun == Begun::First {
             MySql::run(tx, "update facts set fact = 'sold'; commit").await.unwrap();

@@ -74,7 +74,7 @@ async fn the_signals_of_a_large_transaction_find_their_rows_by_the_index() {
     for signals in [0, 20] {
         for _ in 0..signals {
             let receipt = office.on(&mut tx).signal::<Refund>(Uuid::now_v7(), NAME, &1.0).await.unwrap();
-            assert!(receipt.has_counted());
+            assert_eq!(receipt, queuey_sqlx::SignalReceipt::Unknown);
         }
         let sql = "select pg_stat_get_xact_numscans('queuey_signals'::regclass)";
         scans.push(sqlx::query_scalar::<_, i64>(sql).fetch_one(&mut *tx).await.unwrap());

@@ -5,9 +5,10 @@ use std::time::Duration;
 use queuey::prelude::*;
 use queuey_broker_tests::{Admin, Proxy, eventually, shared_broker, until};
 use queuey_sqlx::{Relay, Tracker};
-use sqlx::{Postgres, pool::PoolOptions};
+use sqlx::{Postgres, pool::PoolOptions, postgres::PgListener};
 
 use crate::{
+    all::signals::{App, NAME, Refund},
     jobs::{HOUR, MOMENT, Order, Work, memory, rabbit},
     test_database::Store,
     tracked_application::{Remote, broker},
@@ -24,6 +25,29 @@ async fn a_commit_wakes_a_postgres_relay_even_with_a_pool_of_one() {
         until("the job is published", || backend.pending(Work).len() == jobs).await;
     }
     relay.stop().await;
+}
+
+#[tokio::test]
+async fn a_signal_notifies_the_relays_only_through_the_trigger() {
+    let mut app = App::start().await;
+    let mut ids = Vec::new();
+    for _ in 0..2 {
+        ids.push(app.store.enqueue(&Refund(0)).await.unwrap());
+        app.put_to_sleep(HOUR).await;
+    }
+    let store = app.store.clone();
+    let database = app.stop().await;
+    let mut listener = PgListener::connect(&database.url).await.unwrap();
+    listener.listen_all(["queuey_outbox", "sent"]).await.unwrap();
+    for (id, expected) in ids.into_iter().zip([&["queuey_outbox", "sent"][..], &["sent"]]) {
+        let mut tx = database.pool.begin().await.unwrap();
+        assert!(store.on(&mut tx).signal::<Refund>(id, NAME, &1.0).await.unwrap().has_counted());
+        tx.commit().await.unwrap();
+        database.sql("drop trigger if exists queuey_outbox_notify on queuey_outbox; notify sent").await;
+        for channel in expected {
+            assert_eq!(listener.recv().await.unwrap().channel(), *channel);
+        }
+    }
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use std::process::Command;
 use fastrand::Rng;
 use queuey::{Envelope, prelude::*};
 use queuey_broker_tests::{is_long, until};
+use queuey_core::store::SetIdentity;
 use queuey_sqlx::{Once, Tracker};
 use sqlx::{Postgres, Sqlite, postgres::PgPoolOptions};
 
@@ -85,7 +86,7 @@ async fn play<DB: Db>(jobs: &[Envelope]) -> Vec<Vec<Vec<String>>> {
         let mut random = Rng::with_seed(seed);
         let mut history = Vec::new();
         site.sql("delete from queuey_jobs; delete from queuey_once").await;
-        queuey::status::Track::record_enqueued(&tracker, &[job]).await.unwrap();
+        queuey::status::Track::record_enqueued(&tracker, SetIdentity::of::<Shop>(), &[job]).await.unwrap();
         for _ in 0..2 {
             disturb(&site, &mut random, job).await;
             let backend = broker().await;

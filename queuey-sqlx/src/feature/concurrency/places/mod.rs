@@ -94,12 +94,11 @@ impl KeyRow {
         self.paused_until > self.now
     }
 
-    /// Lets no job start for this time. Returns `false` if the key has a longer pause, which stays.
-    pub(crate) fn pause(&mut self, delay: i64) -> bool {
-        let until = self.now.saturating_add(delay);
-        let is_longest = until > self.paused_until;
-        self.paused_until = self.paused_until.max(until);
-        is_longest
+    /// Lets no job start for this time. Returns the time that this adds, which is zero if the key has a longer pause.
+    pub(crate) fn pause(&mut self, delay: i64) -> i64 {
+        let former_end = self.paused_until.max(self.now);
+        self.paused_until = former_end.max(self.now.saturating_add(delay));
+        self.paused_until - former_end
     }
 
     /// Returns the limit that applies to starts.

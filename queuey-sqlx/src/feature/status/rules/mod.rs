@@ -323,7 +323,12 @@ impl JobRow {
         self.is_cancelling |= cause == Cause::Group;
         // A replay overrides the earlier cancellations of an id or a tag. Clocks differ, so its delivery decides.
         let is_replay = self.replays != Replays::Count(0) && cause != Cause::Group;
-        if self.has_lease() || is_replay && signed(at_ms) <= self.updated_at {
+        if is_replay && signed(at_ms) <= self.updated_at {
+            return;
+        }
+        if self.has_lease() {
+            // The worker ends the job. The senders of signals must know that before, and also if that worker has crashed.
+            self.cancelled_run = self.takes_signals.then_some(self.run);
             return;
         }
         self.cancel();

@@ -51,6 +51,10 @@ struct Render(u64);
 struct Call(u64);
 
 #[derive(Serialize, Deserialize, Job)]
+#[job(queue = Tenants::Work, name = "fetch", concurrency = 1, concurrency_by = 0, rate = "100/s")]
+struct Fetch(String, u64);
+
+#[derive(Serialize, Deserialize, Job)]
 #[job(queue = [Tenants::Work, Tenants::Paused], name = "poll", concurrency = 1, concurrency_by = 0, concurrency_group = "account")]
 struct Poll(String, u64);
 
@@ -88,6 +92,7 @@ impl App {
                 .handler(FnHandler::<Poll, _>::with(sender.clone(), |to, job, ctx| pass(to, job.1, ctx)))
                 .handler(FnHandler::<Sync, _>::with(sender.clone(), |to, job, ctx| pass(to, job.1, ctx)))
                 .handler(FnHandler::<Bill, _>::with(sender.clone(), |to, job, ctx| pass(to, job.1, ctx)))
+                .handler(FnHandler::<Fetch, _>::with(sender.clone(), |to, job, ctx| pass(to, job.1, ctx)))
                 .handler(FnHandler::<Render, _>::with(sender.clone(), |to, job, ctx| pass(to, job.0, ctx)))
                 .handler(FnHandler::<Call, _>::with(sender, |to, job, ctx| pass(to, job.0, ctx)))
         })

@@ -2,6 +2,9 @@
 
 use std::time::Instant;
 
+use queuey_broker_tests::captured;
+use queuey_sqlx::Unique;
+
 use super::*;
 
 const REASON: &str = "HTTP 429 for 'a' 🦀";
@@ -64,4 +67,41 @@ async fn a_job_that_is_refused_for_the_third_time_lets_the_others_of_its_key_pas
         assert!(app.store.resume_key::<Sync>("a").await.unwrap());
     }
     assert_eq!(run_all(&mut worker, 3).await, [1, 2, 0]);
+}
+
+#[tokio::test]
+async fn a_pause_ends_within_31_days_and_the_unique_keys_of_its_jobs_outlast_it() {
+    let (log, _guard) = captured();
+    let app = App::new(Store::<DB>::shared().await).await;
+    let enqueue =
+        async |number| app.store.enqueue_unique(&sync("a", number), Unique::key(number)).await.unwrap();
+    enqueue(0).await;
+    enqueue(1).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    let first = worker.next().await;
+    app.until_held(1).await;
+    let unix_time = Duration::from_secs(1_800_000_000);
+    worker.end(first, Err(JobError::key_limited(unix_time, REASON))).await;
+    enqueue(2).await;
+    app.until_held(3).await;
+
+    let after_days = |days: u64| queuey_core::store::now_ms() + days * 86_400_000;
+    let pause = format!("queuey_limits where paused_until between {} and {}", after_days(30), after_days(31));
+    assert_eq!(app.count(&pause).await, 1);
+    assert!(log.text().contains("cut to 31 days"), "{}", log.text());
+    let keys = format!("queuey_once where name like 'unique:%' and expires_at > {}", after_days(31));
+    eventually("the keys outlast the pause", async || app.count(&keys).await == 3).await;
+}
+
+#[tokio::test]
+async fn a_rate_without_a_key_leaves_the_pause_to_the_concurrency_key() {
+    let app = App::new(Store::<DB>::shared().await).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    app.commit([Fetch("a".to_owned(), 0)]).await;
+    let first = worker.next().await;
+    worker.end(first, Err(JobError::key_limited(HOUR, REASON))).await;
+    app.until_held(1).await;
+    app.commit([Fetch("a".to_owned(), 1), Fetch("b".to_owned(), 2)]).await;
+    assert_eq!(run_all(&mut worker, 1).await, [2]);
+    app.until_held(2).await;
 }

@@ -1,6 +1,7 @@
-//! Signals race their waits and deadlines, while three workers with relays are killed in turn.
+//! Signals race their waits, deadlines and cancellations, while three workers with relays are killed in turn.
 
 use std::{
+    cell::Cell,
     collections::{BTreeMap, BTreeSet},
     env,
     fs::{self, File},
@@ -29,6 +30,17 @@ const KILL_INTERVAL: Duration = Duration::from_millis(1_500);
 /// Longest time in which no job ends.
 const STALL_TIMEOUT: Duration = Duration::from_secs(100);
 
+/// The database rounds its times to milliseconds.
+const CLOCK_STEP: Duration = Duration::from_millis(2);
+
+/// The state of the call that cancels a job.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Phase {
+    Open,
+    Cancelling,
+    Cancelled,
+}
+
 /// A job with its number, and its timeout in milliseconds.
 #[derive(Serialize, Deserialize)]
 struct Task(usize, u64);
@@ -49,8 +61,8 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
     let database = Store::<DB>::shared().await;
     let jobs = if is_long() { 10_000 } else { 300 };
     let url = shared_broker();
-    Producer::<Work>::new(rabbit(&url).await).await.unwrap();
-    let store = database.enqueuer::<Work>().await;
+    let store = queuey_sqlx::Store::<Work, DB>::without_relay(connect(&database.url), rabbit(&url).await);
+    let store = store.await.unwrap();
     let path = env::temp_dir().join(format!("queuey-ledger-{}", Uuid::now_v7()));
     File::create_new(&path).unwrap();
     let start = || {
@@ -65,13 +77,27 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
     store.enqueue(&Task(jobs, 0)).await.unwrap();
     eventually("a worker runs", async || !outcomes(&path).is_empty()).await;
 
-    // Each job has two senders, which may come before its wait, during it, or after its deadline.
+    // Each job has two senders, which may come before its wait, during it, or after its deadline. One job in four is cancelled.
     let race = async |number: usize| {
         let mut random = fastrand::Rng::with_seed(SEED + number as u64);
-        let id = store.enqueue(&Task(number, random.u64(..600))).await.unwrap();
+        let (timeout_ms, tag) = (random.u64(..600), number.to_string());
+        let earliest_deadline = Instant::now() + Duration::from_millis(timeout_ms);
+        let id =
+            store.enqueue_with(&Task(number, timeout_ms), EnqueueOptions::now().tag(&tag)).await.unwrap();
+        let phase = Cell::new(Phase::Open);
+        let cancel = async |pause_ms| {
+            if number.is_multiple_of(4) {
+                sleep(Duration::from_millis(pause_ms)).await;
+                phase.set(Phase::Cancelling);
+                if number.is_multiple_of(8) { store.cancel(id).await } else { store.cancel_tag(&tag).await }
+                    .unwrap();
+                phase.set(Phase::Cancelled);
+            }
+        };
         let send = async |value: u8, pause_ms, open_ms, commits| {
             sleep(Duration::from_millis(pause_ms)).await;
-            let (tx, receipt) = loop {
+            let (tx, receipt, at_begin) = loop {
+                let at_begin = phase.get();
                 let mut tx = database.pool.begin().await.unwrap();
                 let sent = store.on(&mut tx).signal::<Task>(id, NAME, &value).await;
                 match sent {
@@ -79,17 +105,25 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
                     Err(error) if DB::KIND != "postgres" && error.to_string().contains("lock") => {
                         println!("{error}");
                     }
-                    receipt => break (tx, receipt.unwrap()),
+                    receipt => break (tx, receipt.unwrap(), at_begin),
                 }
             };
+            let is_true = match receipt {
+                SignalReceipt::Woken | SignalReceipt::Kept => at_begin != Phase::Cancelled,
+                SignalReceipt::TimedOut => Instant::now() + CLOCK_STEP >= earliest_deadline,
+                SignalReceipt::Ended => phase.get() != Phase::Open,
+                other => other == SignalReceipt::AlreadySignalled,
+            };
+            assert!(is_true, "job {number}: {receipt:?} from {at_begin:?} to {:?}", phase.get());
             sleep(Duration::from_millis(open_ms)).await;
             if commits { tx.commit().await } else { tx.rollback().await }.unwrap();
             commits.then_some((value, receipt))
         };
         let longest_open_ms = if DB::KIND == "sqlite" { 1 } else { 20 };
+        let cancelling = cancel(random.u64(..500));
         let mut sender =
             |value| send(value, random.u64(..900), random.u64(..longest_open_ms), random.u8(..4) > 0);
-        let (first, second) = tokio::join!(sender(1), sender(2));
+        let (first, second, ()) = tokio::join!(sender(1), sender(2), cancelling);
         (number, Vec::from_iter(first.into_iter().chain(second)))
     };
     let racing = stream::iter(0..jobs).map(race).buffer_unordered(40).collect::<BTreeMap<_, _>>();
@@ -104,7 +138,7 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
     let mut progress = (Instant::now(), usize::MAX);
     while progress.1 > 0 {
         sleep(MOMENT * 10).await;
-        let open = database.count("queuey_jobs where state <> 'succeeded'").await;
+        let open = database.count("queuey_jobs where state not in ('succeeded', 'cancelled')").await;
         progress = if open < progress.1 { (Instant::now(), open) } else { progress };
         assert!(progress.0.elapsed() < STALL_TIMEOUT, "{open} jobs are open");
     }
@@ -114,13 +148,16 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
     let mut kinds = BTreeMap::<_, usize>::new();
     for (number, receipts) in receipts {
         let counted = Vec::from_iter(receipts.iter().filter(|it| it.1.has_counted()).map(|it| it.0));
-        assert!(counted.len() < 2, "job {number}: {receipts:?}");
-        assert_eq!(outcomes[&number], [counted.first().copied()].into(), "job {number}: {receipts:?}");
+        let is_second = receipts.iter().any(|it| it.1 == SignalReceipt::AlreadySignalled);
+        assert!(counted.len() < 2 && counted.len() >= usize::from(is_second), "job {number}: {receipts:?}");
+        if outcomes.contains_key(&number) || !number.is_multiple_of(4) {
+            assert_eq!(outcomes[&number], [counted.first().copied()].into(), "job {number}: {receipts:?}");
+        }
         receipts.iter().for_each(|(_, receipt)| *kinds.entry(format!("{receipt:?}")).or_default() += 1);
     }
     println!("{kinds:?}");
-    assert!(!kinds.contains_key(&format!("{:?}", SignalReceipt::Ended)) && kinds.len() > 1, "{kinds:?}");
-    assert_eq!(database.count("queuey_jobs where attempt <> 1").await, 0);
+    assert!(kinds.len() > 2, "{kinds:?}");
+    assert_eq!(database.count("queuey_jobs where attempt > 1").await, 0);
     fs::remove_file(&path).unwrap();
     Admin::new(&url).delete_all(Work.name(), &[]).await;
 }
@@ -149,6 +186,6 @@ async fn child_process() {
             Ok((&*ledger).write_all(format!("\n{}\n", serde_json::json!([number, outcome])).as_bytes())?)
         });
     let _relay = Relay::new(pool.clone(), backend.clone()).poll_interval(MOMENT * 5).spawn();
-    let worker = Worker::<Work>::builder(backend).layer(Tracker::new(pool)).handler(handler);
+    let worker = Worker::<Work>::builder(backend).control(true).layer(Tracker::new(pool)).handler(handler);
     worker.build().await.unwrap().run().await.unwrap();
 }

@@ -3,10 +3,27 @@
 use std::sync::Mutex;
 
 use queuey::ops::{Clear, QueueAccess};
-
 use queuey_broker_tests::{Running, until};
+use queuey_sqlx::Begun;
 
 use super::*;
+
+/// Returns the marks of effects that outlast the retention.
+fn lasting_marks() -> String {
+    let month = u64::try_from((HOUR * 24 * 30).as_millis()).unwrap();
+    format!(
+        "queuey_once where name like 'effect:%' and expires_at > {}",
+        queuey_core::store::now_ms() + month
+    )
+}
+
+impl App {
+    async fn mark(&self, run: &Run) {
+        let mut tx = self.pool.begin().await.unwrap();
+        assert_eq!(self.store.on(&mut tx).begin_once(&run.ctx).await.unwrap(), Begun::First);
+        tx.commit().await.unwrap();
+    }
+}
 
 #[tokio::test]
 async fn a_cancellation_ends_the_wait_and_a_new_job_with_the_same_id_has_no_outcome() {
@@ -30,15 +47,59 @@ async fn a_cancellation_ends_the_wait_and_a_new_job_with_the_same_id_has_no_outc
     app.store.enqueue_with(&Refund(1), options(by_tag)).await.unwrap();
     assert_eq!(app.signal(by_tag, 2.0).await, SignalReceipt::Kept);
     let run = app.worker.next().await;
-    assert!(Signals::<Refund>::of(&run.ctx).wait("payment", HOUR).await.is_err());
     assert_eq!(wait(&run, HOUR).await.unwrap(), Some(2.0));
+    wait_in_vain::<Refund>(&run, "payment", HOUR).await;
+}
+
+#[tokio::test]
+async fn no_signal_counts_after_the_end_of_its_job_or_a_cancellation_even_without_a_worker() {
+    let mut app = App::start().await;
+    let tagged = || EnqueueOptions::now().tag("customer");
+    let mut refused = Vec::new();
+    for result in [Ok(()), Err(JobError::discard_msg("unwanted"))] {
+        refused.push(app.store.enqueue(&Refund(0)).await.unwrap());
+        let run = app.worker.next().await;
+        app.worker.end(run, result).await;
+    }
+    let running = app.store.enqueue(&Review(0)).await.unwrap();
+    let run = app.worker.next().await;
+    app.store.cancel(running).await.unwrap();
+    assert_eq!(
+        app.store.signal::<Review>(running, NAME, &String::new()).await.unwrap(),
+        SignalReceipt::Ended
+    );
+    app.worker.end(run, Ok(())).await;
+
+    let mut asleep = Vec::new();
+    for options in [EnqueueOptions::now(), EnqueueOptions::now(), tagged()] {
+        app.store.enqueue_with(&Refund(1), options).await.unwrap();
+        asleep.push(app.put_to_sleep(HOUR).await);
+    }
+    let store = app.store.clone();
+    let _database = app.stop().await;
+    // These fill more than one page of the tag.
+    refused.extend(store.enqueue_many_with(&Vec::from_iter((0..600).map(Refund)), tagged()).await.unwrap());
+    refused.drain(3..601);
+    refused.push(store.producer.enqueue_with(&Refund(2), tagged()).await.unwrap());
+    store.cancel(asleep[1]).await.unwrap();
+    store.cancel_tag("customer").await.unwrap();
+    for &id in refused.iter().chain(&asleep[1..]) {
+        assert_eq!(store.signal::<Refund>(id, NAME, &1.0).await.unwrap(), SignalReceipt::Ended);
+    }
+    assert_eq!(store.signal::<Refund>(asleep[0], NAME, &1.0).await.unwrap(), SignalReceipt::Woken);
+    let later = store.enqueue_with(&Refund(3), tagged()).await.unwrap();
+    assert_eq!(store.signal::<Refund>(later, NAME, &1.0).await.unwrap(), SignalReceipt::Kept);
 }
 
 #[tokio::test]
 async fn a_clear_ends_the_wait_once_its_callback_has_accepted_the_batch() {
     let mut app = App::start().await;
-    app.store.enqueue(&Refund(0)).await.unwrap();
-    let asleep = app.put_to_sleep(HOUR).await;
+    let asleep = app.store.enqueue(&Review(0)).await.unwrap();
+    let run = app.worker.next().await;
+    app.mark(&run).await;
+    wait_in_vain::<Review>(&run, NAME, HOUR).await;
+    until("the job sleeps", || app.worker.running.stats().requeued == 1).await;
+    assert_eq!(app.count(&lasting_marks()).await, 1);
     let queue = app.store.queue(Office::Work);
     queue.pause("clearing").await.unwrap();
     let ready = app.store.producer.enqueue(&Refund(1)).await.unwrap();
@@ -59,7 +120,25 @@ async fn a_clear_ends_the_wait_once_its_callback_has_accepted_the_batch() {
     assert_eq!(queue.clear_with(closing).await.unwrap().removed, 3);
     assert_eq!(*seen.lock().unwrap(), [asleep, delayed, ready]);
     app.until_state(asleep, JobState::Cancelled).await;
-    assert_eq!((app.signal(asleep, 1.0).await, app.count("queuey_outbox").await), (SignalReceipt::Ended, 0));
+    let receipt = app.store.signal::<Review>(asleep, NAME, &String::new()).await.unwrap();
+    assert_eq!((receipt, app.count("queuey_outbox").await), (SignalReceipt::Ended, 0));
+    assert_eq!(app.count(&lasting_marks()).await, 0);
+}
+
+#[tokio::test]
+async fn a_success_shortens_the_mark_of_a_run_before_the_wait() {
+    let mut app = App::start().await;
+    let id = app.store.enqueue(&Refund(0)).await.unwrap();
+    let run = app.worker.next().await;
+    assert!(!run.ctx.may_have_run());
+    app.mark(&run).await;
+    app.end_with_wait(run, HOUR).await;
+    assert!(app.signal(id, 1.0).await.has_counted());
+    let run = app.worker.next().await;
+    assert!(run.ctx.may_have_run());
+    assert_eq!(app.count(&lasting_marks()).await, 2, "one for each name of the type");
+    app.worker.end(run, Ok(())).await;
+    app.until_count(&lasting_marks(), 0).await;
 }
 
 #[tokio::test]

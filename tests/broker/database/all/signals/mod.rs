@@ -1,12 +1,15 @@
 //! Jobs that wait for a signal.
 
 mod outcomes;
+mod handlers;
+mod values;
 mod endings;
+mod renames;
 mod crashes;
 
 use std::{ops::Deref, time::Duration};
 
-use queuey::prelude::*;
+use queuey::{Signalled, prelude::*};
 use queuey_broker_tests::eventually;
 use queuey_sqlx::{JobState, Relay, RelayHandle, SignalReceipt, Signals, Status};
 use uuid::Uuid;
@@ -76,8 +79,7 @@ impl App {
     pub(crate) async fn end_with_wait(&self, run: Run, timeout: Duration) -> Uuid {
         let id = run.ctx.job_id;
         let before = self.worker.running.stats().requeued;
-        let error = wait(&run, timeout).await.unwrap_err();
-        run.end(Err(JobError::from_any(anyhow::Error::from(error).context("refunding"))));
+        wait_in_vain::<Refund>(&run, NAME, timeout).await;
         eventually("the delivery is settled", async || self.worker.running.stats().requeued > before).await;
         id
     }
@@ -113,6 +115,13 @@ impl Deref for App {
     fn deref(&self) -> &Store<DB> {
         &self.database
     }
+}
+
+/// Lets a task of the run wait without an outcome, which ends both.
+pub(crate) async fn wait_in_vain<J: Signalled>(run: &Run, name: &'static str, timeout: Duration) {
+    let signals = Signals::<J>::of(&run.ctx);
+    let waiting = tokio::spawn(async move { signals.wait(name, timeout).await.map(drop) });
+    assert!(waiting.await.expect_err("the wait has returned").is_panic());
 }
 
 pub(crate) async fn wait(run: &Run, timeout: Duration) -> Result<Option<f64>, JobError> {

@@ -1,7 +1,6 @@
 //! The first outcome under a name stands, and its sender learns that.
 
 use queuey::{
-    job_handling::JobErrorKind,
     ops::{Filter, QueueAccess},
     outbox::OutboxTables,
 };
@@ -53,18 +52,18 @@ async fn a_sleeping_job_keeps_its_cursor_and_its_key_and_takes_no_place_until_a_
 async fn an_early_signal_outlasts_a_retry_the_retention_and_a_replay() {
     let mut app = App::start().await;
     let id = Uuid::now_v7();
-    assert_eq!(app.signal(id, 1.0).await, SignalReceipt::Kept);
+    let early = app.signal(id, 1.0).await;
+    assert!(early == SignalReceipt::Unknown && !early.has_counted(), "{early:?}");
     assert_eq!(app.signal(id, 2.0).await, SignalReceipt::AlreadySignalled);
     app.store.enqueue_with(&Refund(0), EnqueueOptions::now().job_id(id)).await.unwrap();
     for result in [Err(JobError::retryable_msg("busy")), fatal()] {
         let run = app.worker.next().await;
         assert_eq!(wait(&run, HOUR).await.unwrap(), Some(1.0));
-        let other = Signals::<Refund>::of(&run.ctx).wait("payment", HOUR).await.unwrap_err();
-        assert_eq!(other.kind(), JobErrorKind::Deferred(HOUR));
         app.worker.end(run, result).await;
     }
+    assert_eq!(app.store.signal::<Refund>(id, "payment", &1.0).await.unwrap(), SignalReceipt::Dead);
 
-    assert_eq!(app.signal(Uuid::now_v7(), 1.0).await, SignalReceipt::Kept);
+    assert_eq!(app.signal(Uuid::now_v7(), 1.0).await, SignalReceipt::Unknown);
     app.sql("update queuey_jobs set expires_at = 1").await;
     app.sql("update queuey_signals set check_at = 1, sent_at = 1").await;
     app.until_count("queuey_jobs where expires_at > 1", 1).await;
@@ -73,7 +72,10 @@ async fn an_early_signal_outlasts_a_retry_the_retention_and_a_replay() {
 
     let dead = app.store.queue(Office::Work).dead().await.unwrap();
     assert_eq!(dead.replay(queuey::ops::Replay::of(Filter::new())).await.unwrap().replayed, 1);
-    assert_eq!(app.finish_next().await, Some(1.0));
+    let replay = app.worker.next().await;
+    assert_eq!(wait(&replay, HOUR).await.unwrap(), Some(1.0));
+    assert_eq!(app.store.signal::<Refund>(id, "payment", &2.0).await.unwrap(), SignalReceipt::Kept);
+    app.worker.end(replay, Ok(())).await;
     app.sql("update queuey_jobs set expires_at = 1").await;
     app.until_count("queuey_signals", 0).await;
 }
@@ -102,7 +104,7 @@ async fn a_deadline_wakes_a_member_and_refuses_a_later_signal() {
 }
 
 #[tokio::test]
-async fn an_unreadable_value_fails_the_attempt_until_it_is_replaced_and_an_invalid_one_is_refused() {
+async fn an_invalid_value_is_refused_and_an_unreadable_one_of_an_operator_can_be_replaced() {
     let mut app = App::start().await;
     app.store.enqueue(&Refund(0)).await.unwrap();
     let id = app.put_to_sleep(HOUR).await;
@@ -117,11 +119,13 @@ async fn an_unreadable_value_fails_the_attempt_until_it_is_replaced_and_an_inval
 
     assert_eq!(tables.signal(id, NAME, " \"yes 🦀'\" ").await.unwrap(), Some(SignalReceipt::Woken));
     let run = app.worker.next().await;
-    let error = wait(&run, HOUR).await.unwrap_err();
-    assert!(error.kind() == JobErrorKind::Retryable && error.reason().contains("yes 🦀'"), "{error}");
+    wait_in_vain::<Refund>(&run, NAME, HOUR).await;
+    eventually("the job waits for another worker", async || app.worker.running.stats().deferred == 1).await;
+    let reason = app.status(id).await.wait_reason;
+    assert!(reason.as_ref().is_some_and(|reason| reason.contains("yes 🦀'")), "{reason:?}");
     assert_eq!(app.signal(id, 1.0).await, SignalReceipt::Replaced);
     assert_eq!(app.signal(id, 2.0).await, SignalReceipt::AlreadySignalled);
-    app.worker.end(run, Err(error)).await;
+    app.backend.advance_delays(Office::Work, HOUR);
     assert_eq!(app.finish_next().await, Some(1.0));
     assert_eq!(tables.signal(id, "payment", "1").await.unwrap(), Some(SignalReceipt::Ended));
 }
@@ -140,7 +144,7 @@ async fn a_signal_reaches_a_renamed_job_and_none_of_another_type_or_scope() {
 
     let name = "Genehmigung 🦀 \0 '";
     let other_scope = app.enqueuer_in::<Office>("other").await;
-    assert_eq!(other_scope.signal::<Refund>(id, NAME, &1.0).await.unwrap(), SignalReceipt::Kept);
+    assert_eq!(other_scope.signal::<Refund>(id, NAME, &1.0).await.unwrap(), SignalReceipt::Unknown);
     for name in [NAME, name] {
         assert_eq!(
             app.store.signal::<Review>(id, name, &name.to_owned()).await.unwrap(),
@@ -153,25 +157,11 @@ async fn a_signal_reaches_a_renamed_job_and_none_of_another_type_or_scope() {
 }
 
 #[tokio::test]
-async fn a_test_runs_until_the_wait_and_then_sends_a_signal_or_passes_the_deadline() {
-    let database = Store::<DB>::shared().await;
-    let backend = Arc::new(MemoryBackend::new());
-    let store = queuey_sqlx::Store::<Office, DB>::without_relay(database.pool.clone(), backend.clone());
-    let store = store.await.unwrap();
-    let run_all = async || {
-        let refund = FnHandler::<Refund, _>::new(async |_, ctx| {
-            let amount = Signals::<Refund>::of(&ctx).wait(NAME, HOUR).await?;
-            amount.map(drop).ok_or_else(|| JobError::discard_msg("no answer has come"))
-        });
-        let worker = store.worker().allow_missing_handlers().handler(refund);
-        let stats = store.run_all(&backend, worker).await.unwrap();
-        (stats.succeeded, stats.discarded)
-    };
-    let ids = store.enqueue_many(&[Refund(0), Refund(1), Refund(2)]).await.unwrap();
-    assert!(!store.pass_deadline::<Refund>(ids[1], NAME).await.unwrap());
-    assert_eq!(run_all().await, (0, 0));
-    assert!(store.signal::<Refund>(ids[0], NAME, &1.0).await.unwrap().has_counted());
-    assert!(store.pass_deadline::<Refund>(ids[1], NAME).await.unwrap());
-    assert_eq!(run_all().await, (1, 1));
-    assert_eq!(database.count("queuey_outbox").await, 1);
+async fn a_signal_counts_in_the_transaction_that_enqueues_its_job() {
+    let mut app = App::start().await;
+    let mut tx = app.pool.begin().await.unwrap();
+    let id = app.store.on(&mut tx).enqueue(&Refund(0)).await.unwrap();
+    assert_eq!(app.store.on(&mut tx).signal::<Refund>(id, NAME, &1.0).await.unwrap(), SignalReceipt::Kept);
+    tx.commit().await.unwrap();
+    assert_eq!(app.finish_next().await, Some(1.0));
 }

@@ -56,7 +56,8 @@ async fn two_applications_each_run_a_job_with_the_same_id_and_name_once() {
         assert_eq!(store.on(&mut tx).begin_once(&ctx).await?, Begun::First);
         tx.commit().await?;
         let mut tx = store.begin().await?;
-        assert_eq!(store.on(&mut tx).begin_once(&ctx).await?, Begun::AlreadyDone);
+        let repeat = JobContext::new::<OtherPlain>(1, 1).with_job_id(ctx.job_id);
+        assert_eq!(store.on(&mut tx).begin_once(&repeat).await?, Begun::AlreadyDone);
         Ok(tx.commit().await?)
     };
     let other = Worker::<Billing>::builder(site.backend.clone())

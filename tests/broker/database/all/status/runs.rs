@@ -78,7 +78,9 @@ async fn an_old_run_writes_neither_progress_nor_cursor_nor_failure() {
     let (job, mut olds) = (site.export(0).await, Vec::new());
     for _ in 0..4 {
         let mut worker = site.worker_with_copy(&job).await;
-        olds.push((worker.next().await, worker));
+        let copy = worker.next().await;
+        assert_eq!(copy.ctx.may_have_run(), !olds.is_empty());
+        olds.push((copy, worker));
         site.expire_leases().await;
     }
     let mut worker = site.worker().await;

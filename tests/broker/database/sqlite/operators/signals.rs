@@ -1,6 +1,6 @@
 //! The tools show the jobs that wait for a signal, and an operator sends one.
 
-use std::{fs, sync::Mutex};
+use std::{fs, sync::Mutex, time::Duration};
 
 use queuey::{ops::QueueAccess, prelude::*, status::JobState};
 use queuey_broker_tests::{Browser, Running, data_folder, eventually, until};
@@ -37,15 +37,11 @@ struct Scene {
 async fn an_operator_sees_what_a_job_waits_for_and_sends_its_signal() {
     let scene = Scene { desk: Desk::open().await, approvers: Arc::default() };
     let handler = FnHandler::<Refund, _>::with(scene.approvers.clone(), async |approvers, job, ctx| {
-        let approval = Signals::<Refund>::of(&ctx).wait(&job.0, HOUR).await;
-        let approval = approval.map_err(|error| match error {
-            error if error.to_string().contains("doesn't fit") => JobError::fatal_msg("unreadable"),
-            error => error,
-        })?;
+        let approval = Signals::<Refund>::of(&ctx).wait(&job.0, HOUR).await?;
         approvers.lock().unwrap().push(approval.map(|approval| approval.by));
         Ok(())
     });
-    let worker = Running::start(scene.desk.builder().handler(handler)).await;
+    let worker = Running::start(scene.desk.builder().wait_for_handler(Duration::ZERO).handler(handler)).await;
     let id = scene.add(HOSTILE).await;
     scene.list_and_count(id).await;
     scene.park_and_return().await;
