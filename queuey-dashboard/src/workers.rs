@@ -61,8 +61,7 @@ impl Roster {
         for worker in seen.values_mut().filter(|worker| !logs.unread.contains_key(&worker.log)) {
             worker.missed_ms.get_or_insert(now_ms);
         }
-        // The stop of a worker of 0.1.1 looks like a crash.
-        for report in logs.reports.iter().filter(|report| report.notes_stop) {
+        for report in &logs.reports {
             seen.insert(report.id.clone(), SeenWorker::new(report, &logs.of_workers[&report.id], now_ms));
         }
         seen.retain(|id, worker| {

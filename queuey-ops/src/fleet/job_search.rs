@@ -92,7 +92,7 @@ impl JobSearch {
     pub(crate) fn new(log: &str, workers: Vec<WorkerReport>, replies: Vec<JobsReport>) -> Self {
         let mut search = JobSearch::default();
         for worker in workers.iter().filter(|worker| replies.iter().all(|reply| reply.worker != worker.id)) {
-            search.gaps.push(format!("worker {} lists no jobs: it is too old, or too busy", worker.id));
+            search.gaps.push(format!("worker {} lists no jobs: it may be too busy", worker.id));
         }
         for JobsReport { worker, jobs, omitted, is_partial, cancelled, history, .. } in replies {
             let host = workers.iter().find(|own| own.id == worker).map_or("", |own| &own.host);
@@ -469,9 +469,9 @@ mod tests {
 
     #[test]
     fn a_worker_that_reports_but_lists_no_jobs_is_a_gap() {
-        let old = br#"{"id":"1","host":"h","pid":1,"version":"0","slots":1,"running":1,"queues":{}}"#;
-        let search = JobSearch::new("log", Vec::from_iter(WorkerReport::from_bytes(old)), Vec::new());
-        assert_eq!(search.gaps, ["worker 1 lists no jobs: it is too old, or too busy"]);
+        let report = br#"{"id":"1","host":"h","pid":1,"version":"0","slots":1,"running":1,"queues":{}}"#;
+        let search = JobSearch::new("log", Vec::from_iter(WorkerReport::from_bytes(report)), Vec::new());
+        assert_eq!(search.gaps, ["worker 1 lists no jobs: it may be too busy"]);
         assert!(!search.whereabouts(Uuid::nil(), None, 0).summary.contains("can only be"));
     }
 }

@@ -210,7 +210,7 @@ impl Fleet {
                 JobQuery::MAX_ITEMS
             )));
         }
-        // The reports reveal the workers that are too old for the query.
+        // The reports reveal the workers that don't answer the query in time.
         let (reports, jobs) =
             (self.member.ask().await?, self.member.ask_for(Request::Jobs(query.clone())).await?);
         let (workers, jobs) =

@@ -124,8 +124,8 @@ pub(crate) fn silent_workers<'a>(queues: impl IntoIterator<Item = (&'a str, u64)
         (_, most) => format!("some workers of {names} don't answer, up to {most} for each queue"),
     };
     Some(Problem::from(facts).hence(
-        "a busy or frozen worker answers late, so try again; one that never answers may have `control(false)` or an earlier \
-         release, and then runs cancelled jobs",
+        "a busy or frozen worker answers late, so try again; one that never answers may have `control(false)`, and \
+         then runs cancelled jobs",
     ))
 }
 

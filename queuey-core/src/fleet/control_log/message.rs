@@ -118,10 +118,8 @@ pub struct WorkerReport {
     /// True if the worker is shutting down.
     #[serde(default)]
     pub drains: bool,
-    /// Always true. Without this field, the `doctor` of 0.1.1 reports that the worker runs jobs early.
-    #[serde(default)]
-    pub(crate) understands_retry_in_place: bool,
-    /// True if the worker sends [`Request::Stopped`] at its end. False from an earlier version.
+    /// Always true, because each worker sends [`Request::Stopped`] at its end. Without this field, the tools of 0.2.0 miss
+    /// that the worker has vanished.
     #[serde(default)]
     pub notes_stop: bool,
     /// Status of each consumed queue, by name.
@@ -144,10 +142,6 @@ pub struct ProblemReport {
     pub detail: String,
     /// Duration of the problem in milliseconds. `None` if it is unknown.
     pub lasted_ms: Option<u64>,
-    /// True for a queue that is behind and for a failing type, which [`QueueReport::activity`] shows too.
-    /// The tools ignore it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_in_activity: bool,
     /// All problems of the check, the one that decides its state first. Empty from an earlier version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<Problem>,
@@ -208,8 +202,8 @@ pub struct QueueReport {
     /// The active pause. `None` if the queue isn't paused.
     #[serde(default)]
     pub paused: Option<Pause>,
-    /// True if the worker has stopped consuming the queue, and has returned all its jobs except the running ones. `None` from an
-    /// earlier version.
+    /// True if the worker has stopped consuming the queue, and has returned all its jobs except the running ones. `None` if
+    /// unreported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_returned_jobs: Option<bool>,
     /// Number of shards. `None` if the queue has no order.

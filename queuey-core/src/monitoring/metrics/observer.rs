@@ -122,7 +122,7 @@ impl Observer for MetricsObserver {
         for &(id, values) in INITIAL_SERIES {
             let _ = scoped.cached(id, values);
         }
-        // The zero tells the alert rules of 0.1.1 that this worker judges the type's failures itself.
+        // The zero lets a chart tell a healthy type from one without a worker.
         if scoped.job_type.is_some() {
             scoped.register(Id::Failing, &[])(0.0);
         }

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::{
     Check, clock,
-    control::{ControlState, JobQuery, JobsReport, ProblemKind, ProblemReport, QueueReport, WorkerReport},
+    control::{ControlState, JobQuery, JobsReport, ProblemReport, QueueReport, WorkerReport},
     queue::pause::PauseSource,
     signal::Signal,
     worker::{
@@ -127,7 +127,6 @@ impl Control {
             running: stats.in_flight,
             oldest_ms: findings.longest_run.map(clock::millis),
             drains: self.shutdown.is_cancelled(),
-            understands_retry_in_place: true,
             notes_stop: true,
             queues: queues.collect(),
             left_alone: left_alone.map(|state| state.name.to_owned()).collect(),
@@ -162,15 +161,11 @@ impl Control {
 
 /// Converts a check unless it is ok.
 fn problem_of(check: Check) -> Option<ProblemReport> {
+    if check.problems.is_empty() {
+        return None;
+    }
     let lasted_ms = check.since.map(|since| clock::millis(since.elapsed().unwrap_or_default()));
-    let is_in_activity = matches!(check.problems.first()?.kind, ProblemKind::Behind | ProblemKind::TypeFails);
-    Some(ProblemReport {
-        check: check.name,
-        detail: check.detail,
-        lasted_ms,
-        is_in_activity,
-        problems: check.problems,
-    })
+    Some(ProblemReport { check: check.name, detail: check.detail, lasted_ms, problems: check.problems })
 }
 
 /// Returns the host name, or an empty string if it can't be read.

@@ -44,8 +44,7 @@ impl fmt::Debug for Callback {
 /// The result of a [clear](crate::QueueHandle::clear).
 ///
 /// Notes leave the clear complete. One says that hold queues are left out without the management API.
-/// On a classic queue, that gap makes the clear incomplete. Another names a worker of 0.1, which doesn't confirm the
-/// return of its jobs, and so may start some after the clear if its link is slow.
+/// On a classic queue, that gap makes the clear incomplete.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 #[must_use = "jobs may have been out of reach"]

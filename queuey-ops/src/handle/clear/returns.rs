@@ -20,10 +20,8 @@ pub(super) struct Returns {
 
 impl Returns {
     /// Expects the confirmation of the workers that have replied before the pause. A classic queue doesn't count a paused worker.
-    pub(super) fn expecting(queue: &str, mut earlier: Vec<WorkerReport>) -> Self {
+    pub(super) fn expecting(queue: &str, earlier: Vec<WorkerReport>) -> Self {
         let mut returns = Returns { queue: queue.to_owned(), reports: BTreeMap::new() };
-        // A worker of 0.1.1 may stop without a note.
-        earlier.retain(|worker| worker.notes_stop);
         earlier.into_iter().for_each(|worker| returns.hear(worker));
         returns
     }
@@ -64,19 +62,11 @@ impl Returns {
 
     /// Names the workers that may still have jobs.
     pub(super) fn gaps(&self) -> impl Iterator<Item = Gap> {
-        self.reports.values().filter_map(|worker| {
-            let name = format!("worker {} on {}", worker.id, worker.host);
-            if !self.has_confirmed(worker) {
-                let text = format!(
-                    "{name} has not confirmed that it has returned its prefetched jobs; repeat the clear"
-                );
-                return Some(Gap::new(text));
-            }
-            let text = format!(
-                "{name} has version {}, which doesn't confirm the return of its prefetched jobs",
-                worker.version
-            );
-            worker.queues[&self.queue].has_returned_jobs.is_none().then_some(Gap { text, misses_jobs: false })
+        self.reports.values().filter(|worker| !self.has_confirmed(worker)).map(|worker| {
+            Gap::new(format!(
+                "worker {} on {} has not confirmed that it has returned its prefetched jobs; repeat the clear",
+                worker.id, worker.host
+            ))
         })
     }
 
@@ -90,7 +80,7 @@ impl Returns {
 
     fn has_confirmed(&self, worker: &WorkerReport) -> bool {
         let report = &worker.queues[&self.queue];
-        report.paused.is_some() && report.has_returned_jobs != Some(false)
+        report.paused.is_some() && report.has_returned_jobs == Some(true)
     }
 }
 
@@ -101,13 +91,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_confirmation_is_a_gap_and_a_worker_that_cannot_confirm_is_a_note() {
+    fn a_missing_confirmation_is_a_gap() {
         let pause = queuey_core::Pause::new("", "");
         for (paused, has_returned_jobs, expected) in [
             (Some(&pause), Some(true), None),
             (Some(&pause), Some(false), Some(true)),
             (None, Some(true), Some(true)),
-            (Some(&pause), None, Some(false)),
+            (Some(&pause), None, Some(true)),
             (None, None, Some(true)),
         ] {
             let queue = json!({ "running": 0, "paused": paused, "has_returned_jobs": has_returned_jobs });
