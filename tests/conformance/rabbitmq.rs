@@ -8,21 +8,21 @@ mod cases;
 use futures_util::future::LocalBoxFuture;
 use queuey::queue_settings::QueueKind;
 use queuey_broker_tests::{
-    Admin, World, clean_up, rabbit_world, require_4_3, set_default_kind, shared_broker,
+    Admin, Node, World, clean_up, rabbit_world, require_4_3, set_default_kind, shared_broker,
 };
 use queuey_rabbitmq::topology::delay_level_name;
 
-/// Runs every case on the broker of `AMQP_URL`, on the real clock.
+/// Runs every case on classic queues, on the real clock.
 macro_rules! on_rabbitmq {
     ($($group:ident :: $file:ident $pace:ident { $($case:ident),+ $(,)? })+) => {
         mod each_version {
             $(mod $file {
                 $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
                 async fn $case() {
-                    let url = queuey_broker_tests::shared_broker();
-                    let world = queuey_broker_tests::rabbit_world(&url).await;
+                    let broker = crate::conformance::Broker::for_case(stringify!($case)).await;
+                    let world = broker.world().await;
                     crate::conformance::$group::$file::$case(world.clone()).await;
-                    queuey_broker_tests::clean_up(&world, &url).await;
+                    queuey_broker_tests::clean_up(&world, &broker.url).await;
                 })+
             })+
         }
@@ -59,7 +59,7 @@ macro_rules! unless_exempt {
         #[test]
         $(#[$attribute])?
         fn $case() {
-            crate::conformance::run_on_quorum_queues(|world| {
+            crate::conformance::run_on_quorum_queues(stringify!($case), |world| {
                 Box::pin(crate::conformance::$group::$file::$case(world))
             });
         }
@@ -68,17 +68,18 @@ macro_rules! unless_exempt {
 
 suite!(on_quorum_queues);
 
-fn run_on_quorum_queues(case: fn(World) -> LocalBoxFuture<'static, ()>) {
-    let url = shared_broker();
+fn run_on_quorum_queues(name: &str, case: fn(World) -> LocalBoxFuture<'static, ()>) {
     let use_quorum_queues = || set_default_kind(QueueKind::Quorum);
     use_quorum_queues();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.worker_threads(2).enable_all().on_thread_start(use_quorum_queues);
     runtime.build().unwrap().block_on(async {
-        require_4_3(&url);
-        let (world, admin) = (rabbit_world(&url).await, Admin::new(&url));
+        let broker = Broker::for_case(name).await;
+        require_4_3(&broker.url);
+        let world = broker.world().await;
+        let admin = Admin::new(&broker.url);
         case(world.clone()).await;
-        clean_up(&world, &url).await;
+        clean_up(&world, &broker.url).await;
         for queue in world.operator.made() {
             if admin.exists(&delay_level_name(&queue, 0)).await {
                 let has_long_delays = admin.exists(&delay_level_name(&queue, 3)).await;
@@ -86,4 +87,34 @@ fn run_on_quorum_queues(case: fn(World) -> LocalBoxFuture<'static, ()>) {
             }
         }
     });
+}
+
+/// The broker on which a case runs.
+struct Broker {
+    url: String,
+    /// A node that refuses messages above [`SMALL_LIMIT`]. `None` for the shared broker.
+    small_node: Option<Node>,
+}
+
+/// Other tests use this `max_message_size` too, so that they share the nodes.
+const SMALL_LIMIT: usize = 1024 * 1024;
+
+impl Broker {
+    /// Returns the shared broker, except for the case that exceeds the size limit. A message above the default
+    /// limit can take longer than a publish may.
+    async fn for_case(name: &str) -> Self {
+        if name != "a_message_too_large_is_refused_and_its_neighbours_are_not" {
+            return Broker { url: shared_broker(), small_node: None };
+        }
+        let node = Node::options().conf(&format!("max_message_size = {SMALL_LIMIT}")).start().await;
+        Broker { url: node.url().to_owned(), small_node: Some(node) }
+    }
+
+    async fn world(&self) -> World {
+        let mut world = rabbit_world(&self.url).await;
+        if self.small_node.is_some() {
+            world.max_message_size = SMALL_LIMIT;
+        }
+        world
+    }
 }

@@ -20,6 +20,8 @@ pub struct World {
     pub has_hold_queues: bool,
     /// Major and minor version of RabbitMQ. `None` for the memory backend.
     pub broker_version: Option<(u32, u32)>,
+    /// Size in bytes above which the backend is certain to refuse a message.
+    pub max_message_size: usize,
 }
 
 impl std::fmt::Debug for World {
@@ -45,6 +47,7 @@ impl World {
             slack: Duration::ZERO,
             has_hold_queues: false,
             broker_version: None,
+            max_message_size: 16 * 1024 * 1024,
         }
     }
 }

@@ -41,6 +41,8 @@ pub async fn rabbit_world(url: &str) -> World {
         slack: Duration::from_secs(20),
         has_hold_queues: !has_levels,
         broker_version: Some(crate::broker_version(url)),
+        // No version of RabbitMQ has a higher default.
+        max_message_size: 128 * 1024 * 1024,
     }
 }
 

@@ -63,11 +63,10 @@ pub(crate) async fn declaring_again_changes_nothing(world: World) {
 }
 
 pub(crate) async fn a_message_too_large_is_refused_and_its_neighbours_are_not(world: World) {
-    // 129 MiB exceeds the default limit of every RabbitMQ version.
     let config = queue("large");
     declared(&world, &config).await;
     let mut envelopes = ["a", "too large", "b"].map(|label| job(&config, label));
-    let large = format!("\"{}\"", "x".repeat(129 * 1024 * 1024));
+    let large = format!("\"{}\"", "x".repeat(world.max_message_size));
     envelopes[1].payload = RawValue::from_string(large).unwrap();
     let results = world.backend.publish_many(&envelopes).await;
     assert!(results[0].is_ok() && results[2].is_ok(), "{results:?}");
