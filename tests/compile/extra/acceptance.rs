@@ -7,16 +7,12 @@ use crate::{
     extra::crates::{SERDE, TinyCrate, dependency},
 };
 
-/// Additional dependencies and lint settings of the programs. Any feature that queuey lacks would build queuey
-/// again.
+/// Additional dependencies of the programs. Any feature that queuey lacks would build queuey again.
 const OTHERS: &str = "
 anyhow = \"1\"
 serde_json = \"1\"
 tokio = { version = \"1\", default-features = false, features = [\"macros\", \"rt\"] }
 tracing = { version = \"0.1\", default-features = false }
-
-[lints.rust]
-dead_code = \"allow\"
 ";
 
 #[test]

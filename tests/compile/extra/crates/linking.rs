@@ -66,17 +66,13 @@ async fn main() -> queuey::Result<()> {
 
 /// Release settings for the workspace members only. `--release` would rebuild all dependencies in a separate
 /// folder.
-const RELEASE: [&str; 12] = [
+const RELEASE: [&str; 8] = [
     "--config",
     "profile.dev.opt-level=3",
-    "--config",
-    "profile.dev.debug-assertions=false",
     "--config",
     "profile.dev.overflow-checks=false",
     "--config",
     "profile.dev.package.'*'.opt-level=0",
-    "--config",
-    "profile.dev.package.'*'.debug-assertions=true",
     "--config",
     "profile.dev.package.'*'.overflow-checks=true",
 ];

@@ -6,6 +6,7 @@ const LIBRARY: &str = r#"
 //! A library of jobs.
 #![deny(
     warnings,
+    dead_code,
     missing_docs,
     unused_qualifications,
     unreachable_pub,

@@ -14,6 +14,9 @@ mod settings;
 mod spans;
 mod unique_jobs;
 
+/// The flags that trybuild passes to the compiler, in its order. With any others, cargo compiles all dependencies again.
+const TRYBUILD_FLAGS: &str = "--cfg trybuild --verbose --diagnostic-width=140 -A dead_code";
+
 /// A generated crate or workspace. All of them share one target folder.
 pub(crate) struct TinyCrate {
     root: PathBuf,
@@ -39,30 +42,31 @@ impl TinyCrate {
         self
     }
 
-    /// Writes the manifest of a standalone package, with `rest` appended.
+    /// Writes the manifest of a standalone package, with `rest` appended. All editions get the same resolver, because
+    /// the first resolver selects other features of the dependencies.
     pub(crate) fn package(self, name: &str, edition: u16, rest: &str) -> Self {
         let manifest = format!(
-            "[package]\nname = \"{name}\"\nversion = \"0.0.0\"\nedition = \"{edition}\"\n\n[workspace]\n\n{rest}"
+            "[package]\nname = \"{name}\"\nversion = \"0.0.0\"\nedition = \"{edition}\"\n\n[workspace]\nresolver = \"3\"\n\n{rest}"
         );
         self.file("Cargo.toml", &manifest)
     }
 
     /// Runs cargo in this crate.
     ///
-    /// Uses trybuild's target folder and target triple, so that the macros and their dependencies are built
-    /// only once.
+    /// Uses trybuild's target folder, target triple, flags and profile, so that the macros are built only once, and
+    /// queuey and its dependencies are checked only once.
     pub(crate) fn cargo(&self, arguments: &[&str]) -> Ran {
         let target = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("tests").join("trybuild");
         let output = Command::new(env!("CARGO"))
             .current_dir(&self.root)
             .args(arguments)
-            .arg("--offline")
+            .args(["--offline", "--config", "profile.dev.debug-assertions=false"])
             .env("CARGO_TARGET_DIR", target)
             .env("CARGO_BUILD_TARGET", host())
             .env("CARGO_INCREMENTAL", "0")
             .env("CARGO_PROFILE_DEV_DEBUG", "0")
             .env("RUSTDOCFLAGS", "-D warnings")
-            .env_remove("RUSTFLAGS")
+            .env("RUSTFLAGS", TRYBUILD_FLAGS)
             .env_remove("CARGO_ENCODED_RUSTFLAGS")
             .output()
             .expect("cargo can be run");
