@@ -144,7 +144,7 @@ class Dependencies:
         # A test among the targets gives all packages the features that they have in `.ci/run clippy`.
         targets = ("--workspace", "--lib", "--test=libraries")
         as_json = "--message-format=json-render-diagnostics"
-        printed = output("cargo", "clippy", *everything, *targets, as_json, "--", "-D", "warnings")
+        printed = output("cargo", "clippy", *everything, *targets, as_json)
         messages = [json.loads(line) for line in printed.splitlines()]
         self.files = {it["package_id"]: it["filenames"][0] for it in messages if is_checked_library(it)}
         # Cargo gives each library a folder of its own, and rustc also loads the indirect dependencies.
