@@ -38,7 +38,7 @@ use crate::{
 };
 
 fn seeds() -> Range<u64> {
-    chosen_seeds().unwrap_or(0..if queuey_tests::is_long() { 2_000 } else { 60 })
+    chosen_seeds().unwrap_or(0..if queuey_tests::is_long() { 2_000 } else { 30 })
 }
 
 /// Returns `true` if the first broken rule ends the run, and its scenario is not shrunk.
@@ -125,7 +125,7 @@ fn a_seed_without_a_database_and_events_always_has_the_same_history() {
     };
     let applications = (0..).map(Application::generate).filter(is_repeatable);
     let differences =
-        applications.take(if queuey_tests::is_long() { 200 } else { 10 }).filter_map(|application| {
+        applications.take(if queuey_tests::is_long() { 200 } else { 5 }).filter_map(|application| {
             let seed = application.scenario.seed;
             let [mut one, mut other] = [(); 2].map(|()| memory::run(&application).history.events);
             // After 500 s on a paused clock, the product's polls slow down by an amount that depends on the real time.
@@ -137,6 +137,7 @@ fn a_seed_without_a_database_and_events_always_has_the_same_history() {
 }
 
 #[test]
+#[ignore = "long: scripts/test --all"]
 fn each_pair_of_features_meets_a_hundred_times_in_the_long_run() {
     let pairs = count_pairs((0..20_000).map(Application::generate));
     assert!(pairs[0].0 >= 100, "{:?}", &pairs[..20]);

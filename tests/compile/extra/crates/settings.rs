@@ -93,7 +93,9 @@ async fn main() -> queuey::Result<()> {
 }
 "##;
 
+/// These settings build queuey and all its dependencies again.
 #[test]
+#[ignore = "long: scripts/test --all"]
 fn a_program_with_log_aborting_panics_and_exact_numbers_gets_its_records_and_advice() {
     let manifest = format!("[dependencies]\n{}{SERDE}{MANIFEST}", dependency("queuey", "queuey", ""));
     let tiny = TinyCrate::new("settings").package("settings", 2024, &manifest).file("src/main.rs", MAIN);
