@@ -1,4 +1,4 @@
-//! Each release takes over the held jobs, the own limits, the tags and the replaced jobs of the other.
+//! Each release takes over the held jobs, the own limits, the paused keys, the tags and the replaced jobs of the other.
 
 use std::env;
 
@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The program of the earlier release, with the module that it imports.
-pub(crate) const CODE: &str =
+const CODE: &str =
     concat!(include_str!("limits_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
 static PROGRAM: Program = Program::new("limits_program", CODE, "limits::child_process");
@@ -53,10 +53,10 @@ async fn run_on<DB: Db>(kind: &str) {
     .await;
 }
 
-/// Lets one release leave jobs of four customers, which the next release ends beside it or after it.
+/// Lets one release leave jobs of five customers, which the next release ends beside it or after it.
 async fn hand_over(fleet: &Fleet, first: Release, next: Release) {
-    let [busy, paused, cancelled, replaced] =
-        ["busy", "paused", "cancelled", "replaced"].map(|name| format!("{name}-{first:?}"));
+    let [busy, paused, cancelled, replaced, refused] =
+        ["busy", "paused", "cancelled", "replaced", "refused"].map(|name| format!("{name}-{first:?}"));
     let first = Processes::start(fleet, first).await;
     for (customer, limit, jobs) in [(&busy, 2, 5), (&paused, 0, 3), (&cancelled, 0, 2), (&replaced, 0, 0)] {
         first.run(&format!("limit {customer} {limit}")).await;
@@ -66,6 +66,9 @@ async fn hand_over(fleet: &Fleet, first: Release, next: Release) {
         first.run(&format!("replace {replaced}")).await;
         first.expect(&replaced, states).await;
     }
+    first.run(&format!("enqueue {refused} 3")).await;
+    until("the service refuses a call", || lines(fleet, "", "refused").contains(&refused)).await;
+    first.expect(&refused, "held held held").await;
 
     let next = Processes::start(fleet, next).await;
     next.expect(&busy, "held held held running running").await;
@@ -73,7 +76,7 @@ async fn hand_over(fleet: &Fleet, first: Release, next: Release) {
     next.run(&format!("replace {replaced}")).await;
     next.run(&format!("cancel {cancelled}")).await;
     until("two handlers run", || runs(fleet, &busy).0 >= 2).await;
-    for customer in [&busy, &paused, &cancelled, &replaced] {
+    for customer in [&busy, &paused, &cancelled, &replaced, &refused] {
         fleet.record(&next.client, &format!("open {customer}"));
     }
     first.expect(&busy, &["succeeded"; 5].join(" ")).await;
@@ -84,14 +87,17 @@ async fn hand_over(fleet: &Fleet, first: Release, next: Release) {
         assert_eq!(runs(fleet, customer), (0, 0), "{customer}");
         next.run(&format!("limit {customer} none")).await;
     }
+    assert_eq!(runs(fleet, &refused), (0, 0));
+    next.run(&format!("resume {refused}")).await;
     next.run(&format!("enqueue {cancelled} 1")).await;
+    next.expect(&refused, "succeeded succeeded succeeded").await;
     next.expect(&paused, "succeeded succeeded succeeded").await;
     next.expect(&cancelled, "cancelled cancelled succeeded").await;
     next.expect(&replaced, "cancelled cancelled succeeded").await;
     next.stop().await;
     assert_eq!(
-        [busy, paused, cancelled, replaced].map(|customer| runs(fleet, &customer)),
-        [(5, 2), (3, 1), (1, 1), (1, 1)]
+        [busy, paused, cancelled, replaced, refused].map(|customer| runs(fleet, &customer)),
+        [(5, 2), (3, 1), (1, 1), (1, 1), (3, 1)]
     );
 }
 
@@ -107,25 +113,25 @@ fn runs(fleet: &Fleet, customer: &str) -> (usize, usize) {
 }
 
 /// The worker and the client of one release.
-pub(crate) struct Processes<'a> {
+struct Processes<'a> {
     fleet: &'a Fleet,
-    pub(crate) worker: Process,
-    pub(crate) client: Process,
+    worker: Process,
+    client: Process,
 }
 
 impl<'a> Processes<'a> {
-    pub(crate) async fn start(fleet: &'a Fleet, release: Release) -> Self {
+    async fn start(fleet: &'a Fleet, release: Release) -> Self {
         let worker = fleet.spawn(release, None);
         until("the worker is built", || !lines(fleet, &worker.name, "built").is_empty()).await;
         Processes { fleet, worker, client: fleet.spawn(release, Some(0)) }
     }
 
-    pub(crate) async fn run(&self, line: &str) {
+    async fn run(&self, line: &str) {
         command(self.fleet, &self.client, line).await;
     }
 
     /// Waits until the jobs with a customer's tag have these states, in alphabetical order.
-    pub(crate) async fn expect(&self, customer: &str, states: &str) {
+    async fn expect(&self, customer: &str, states: &str) {
         eventually(&format!("the jobs of {customer} are {states}"), async || {
             self.run(&format!("list {customer}")).await;
             lines(self.fleet, &self.client.name, "listed").last().is_some_and(|listed| listed == states)
@@ -133,7 +139,7 @@ impl<'a> Processes<'a> {
         .await;
     }
 
-    pub(crate) async fn stop(self) {
+    async fn stop(self) {
         self.fleet.stop(self.client).await;
         self.fleet.stop(self.worker).await;
     }

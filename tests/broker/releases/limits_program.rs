@@ -28,7 +28,7 @@ impl QueueSet for Shop {
     }
 
     fn config(&self) -> QueueConfig {
-        QueueConfig::production(self.name())
+        QueueConfig::new(self.name())
     }
 
     fn from_name(name: &str) -> Option<Self> {
@@ -43,10 +43,16 @@ struct Export {
     customer: String,
 }
 
-/// Runs until the ledger opens the customer's jobs.
+/// Runs until the ledger opens the customer's jobs. Until then, a customer whose name starts with `refused` pauses its key.
 async fn export(Export { customer }: Export, _: JobContext) -> JobResult {
+    let is_open =
+        || fs::read_to_string(variable(LEDGER)).map(|it| it.contains(&format!("open {customer}\n")));
+    if customer.starts_with("refused") && !is_open()? {
+        record(&format!("refused {customer}"));
+        return Err(JobError::key_limited(Duration::from_hours(1), "the quota is used up"));
+    }
     record(&format!("export {customer} began"));
-    while !fs::read_to_string(variable(LEDGER))?.contains(&format!("open {customer}\n")) {
+    while !is_open()? {
         sleep(Duration::from_millis(50)).await;
     }
     record(&format!("export {customer} ended"));
@@ -80,6 +86,7 @@ async fn run_command<DB: Database>(store: &Store<Shop, DB>, command: &str) -> Re
             tx.commit().await?;
         }
         ["limit", _, limit] => store.tracker.set_concurrency::<Export>(customer, limit.parse().ok()).await?,
+        ["resume", _] => assert!(store.resume_key::<Export>(customer).await?, "the key isn't paused"),
         ["cancel", _] => store.producer.cancel_tag(customer).await?,
         ["list", _] => {
             let page = store.tracker.list::<Export>(JobFilter::new().tag(customer)).await?;

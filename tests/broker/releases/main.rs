@@ -5,6 +5,7 @@
 mod program;
 mod earlier;
 mod ledger;
+mod client;
 mod sql_program;
 mod sql;
 mod feature_program;
@@ -16,10 +17,6 @@ mod signals;
 mod unique_keys_program;
 mod unique_keys;
 mod breakers;
-mod defaults_program;
-mod defaults;
-mod in_place_program;
-mod in_place;
 mod renames_program;
 mod renames;
 mod versions;
@@ -44,8 +41,8 @@ use queuey_core::control::{Change, Member, WorkerReport, control_name};
 
 use crate::ledger::Ledger;
 
-/// The last release, which is 0.1.1.
-const LAST_COMMIT: &str = "7108741a";
+/// The last release, which is 0.2.0.
+const LAST_COMMIT: &str = "c7b3426e";
 
 static PROGRAM: Program = Program::new("program", include_str!("program.rs"), "child_process");
 
@@ -105,9 +102,11 @@ async fn a_deploy_and_a_rollback_that_kill_workers_keep_the_order() {
 }
 
 #[tokio::test]
-async fn a_worker_of_the_last_release_reports_its_activity_and_the_time_of_a_pause() {
-    let name = format!("activity-{}", program::LIMITED);
-    with_fleet(&name, async |fleet| read_the_activity(fleet).await).await;
+async fn workers_of_both_releases_report_what_the_tools_of_the_other_read() {
+    for release in [Release::Old, Release::New] {
+        let name = format!("report-{release:?}-{}", program::LIMITED);
+        with_fleet(&name, async |fleet| read_a_report(fleet, release).await).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -115,13 +114,13 @@ async fn both_releases_keep_one_rate_and_honour_all_cancellations() {
     with_fleet(program::LIMITED, async |fleet| share_a_rate(fleet).await).await;
 }
 
-async fn read_the_activity(fleet: &Fleet) {
+async fn read_a_report(fleet: &Fleet, release: Release) {
     let url = shared_broker();
     let backend = queuey::connect(&url).await.unwrap();
     backend.declare(&[program::config(&fleet.queue)]).await.unwrap();
     let payload = serde_json::value::to_raw_value(&serde_json::json!({ "is_cancelled": false })).unwrap();
     backend.publish(&queuey::Envelope::raw("call", &fleet.queue, payload), None).await.unwrap();
-    let worker = fleet.spawn(Release::Old, None);
+    let worker = fleet.spawn(release, None);
     until("the job runs", || fs::read_to_string(&fleet.ledger).unwrap().contains("called")).await;
 
     let log = control_name([fleet.queue.as_str()]);
@@ -131,12 +130,16 @@ async fn read_the_activity(fleet: &Fleet) {
         .change(&Change::Pause(vec![fleet.queue.clone()], queuey::Pause::new("a test", "")), "a test")
         .await
         .unwrap();
-    eventually("the report has the run and the pause", async || {
+    eventually("the report has the run, the pause and the return of the jobs", async || {
         let mut member = join().await;
         let reply = member.ask().await.unwrap().next().await.unwrap();
         let mut report = WorkerReport::from_bytes(&reply).unwrap();
-        let activity = report.queues.remove(&fleet.queue).unwrap().activity.unwrap();
-        activity.paused_ms.is_some() && activity.types["call"].totals.runs == 1
+        assert!(report.notes_stop, "the tools of the last release would miss the crash of {}", worker.name);
+        let queue = report.queues.remove(&fleet.queue).unwrap();
+        let activity = queue.activity.unwrap();
+        activity.paused_ms.is_some()
+            && activity.types["call"].totals.runs == 1
+            && queue.has_returned_jobs == Some(true)
     })
     .await;
     fleet.stop(worker).await;

@@ -1,8 +1,7 @@
 //! A worker or a producer of an ordered or a limited queue. It runs until its standard input closes, and appends one line per
 //! event to a ledger. It logs to its standard error.
 //!
-//! This file is also compiled against an earlier release, so it uses only the items of that release. Each queue
-//! states its kind, because the releases have different defaults.
+//! This file is also compiled against an earlier release, so it uses only the items of that release.
 
 use std::{
     env,

@@ -1,4 +1,4 @@
-//! A classic queue becomes a quorum queue with a new name, beside a worker of 0.1.1. Then `drains` is removed.
+//! A classic queue becomes a quorum queue with a new name, beside a worker of the last release. Then `drains` is removed.
 
 use std::{
     env, fs,

@@ -40,8 +40,8 @@ macro_rules! shop {
 #[allow(unused_imports, reason = "only the test has further releases")]
 pub(crate) use shop;
 
-shop!(BeforeName, "test.name", (prefix = "test.name", defaults = "production"), (kind = "classic"));
-shop!(BeforePrefix, "test.prefix", (prefix = "test.prefix", defaults = "production"), (kind = "classic"));
+shop!(BeforeName, "test.name", (prefix = "test.name"), (kind = "classic"));
+shop!(BeforePrefix, "test.prefix", (prefix = "test.prefix"), (kind = "classic"));
 
 /// Declares a job with a number for each release. Derived jobs can't be generic.
 macro_rules! job {

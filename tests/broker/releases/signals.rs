@@ -1,31 +1,22 @@
-//! A rollback in the middle of waits. The last release has a handler with the job's name, which knows no approval.
+//! A deploy and a rollback in the middle of waits. Each release signals and wakes the jobs of the other.
 
-use std::{env, fs};
-
-use queuey_broker_tests::until;
+use std::env;
 
 use crate::{
     Fleet, Process, Program,
-    Release::{New, Old},
-    features::{command, create_database, lines},
-    limits::{self, Processes},
-    signals_program::{self, REFUSED},
+    Release::{self, New, Old},
+    client::Client,
+    features::{create_database, lines},
+    signals_program,
     sql_program::Db,
     with_fleet_of,
 };
 
-static PROGRAM: Program = Program::new("limits_program", limits::CODE, "signals::child_process");
+/// The program of the earlier release, with the module that it imports.
+const CODE: &str =
+    concat!(include_str!("signals_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-/// The customers with one job each, in alphabetical order.
-///
-/// | customer | its job at the rollback |
-/// |---|---|
-/// | adopted | asleep, and enqueued by the last release |
-/// | asleep | asleep |
-/// | late | asleep, and woken while only the last release runs |
-/// | unstarted | on the broker, with a signal that precedes its wait |
-/// | woken | on the broker after its signal |
-const CUSTOMERS: [&str; 5] = ["adopted", "asleep", "late", "unstarted", "woken"];
+static PROGRAM: Program = Program::new("signals_program", CODE, "signals::child_process");
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
 #[test]
@@ -37,98 +28,102 @@ fn child_process() {
 }
 
 #[tokio::test]
-async fn a_rollback_loses_no_waiting_job_and_skips_no_approval_on_postgres() {
+async fn each_release_wakes_the_sleeping_jobs_of_the_other_on_postgres() {
     run_on::<sqlx::Postgres>("postgres").await;
 }
 
 #[tokio::test]
-async fn a_rollback_loses_no_waiting_job_and_skips_no_approval_on_mysql() {
+async fn each_release_wakes_the_sleeping_jobs_of_the_other_on_mysql() {
     run_on::<sqlx::MySql>("mysql").await;
 }
 
 #[tokio::test]
-async fn a_rollback_loses_no_waiting_job_and_skips_no_approval_on_sqlite() {
+async fn each_release_wakes_the_sleeping_jobs_of_the_other_on_sqlite() {
     run_on::<sqlx::Sqlite>("sqlite").await;
 }
 
 async fn run_on<DB: Db>(kind: &str) {
     with_fleet_of(&PROGRAM, &format!("signals.{kind}.work"), async |fleet| {
         let _server = create_database::<DB>(fleet, kind).await;
-        let sender = leave_waiting_jobs(fleet).await;
-        roll_back(fleet, sender).await;
-        finish(fleet).await;
-        assert_eq!(lines(fleet, "", "receipt"), ["Woken", "Kept", "Woken", "Woken", "Woken"]);
-        fleet.delete_streams().await;
+        hand_over(fleet, Old, New).await;
+        hand_over(fleet, New, Old).await;
     })
     .await;
 }
 
-/// Deploys this checkout, and stops its worker in the middle of the waits and of a pause. Returns its client.
-async fn leave_waiting_jobs(fleet: &Fleet) -> Process {
-    // The last release creates the tables, and keeps enqueueing after their migration.
-    let old = fleet.spawn(Old, Some(0));
-    command(fleet, &old, "enqueue adopted 1").await;
-    let new = Processes::start(fleet, New).await;
-    command(fleet, &old, &format!("enqueue {REFUSED} 3")).await;
-    fleet.stop(old).await;
-    for customer in ["asleep", "late", "woken"] {
-        new.run(&format!("enqueue {customer}")).await;
-    }
-    for customer in ["adopted", "asleep", "late", "woken"] {
-        new.expect(customer, "asleep").await;
-    }
-    until("the service refuses a call", || !lines(fleet, "", REFUSED).is_empty()).await;
-    new.expect(REFUSED, "held held held").await;
+/// Replaces the worker of the first release, which has enqueued one job for each of these customers.
+///
+/// | customer | put to sleep by | signalled by | finished by |
+/// |---|---|---|---|
+/// | beside | first | next | first |
+/// | asleep | first | next | next |
+/// | late | first | first, after the change | next |
+/// | woken | first | first, between both workers | next |
+/// | adopted | next | first | next |
+/// | unstarted | neither | first, before the wait | next |
+async fn hand_over(fleet: &Fleet, first: Release, next: Release) {
+    let [beside, asleep, late, woken, adopted, unstarted] =
+        ["beside", "asleep", "late", "woken", "adopted", "unstarted"].map(|name| format!("{name}-{first:?}"));
+    let first = Client::spawn(fleet, first);
+    enqueue(&first, &[&beside, &asleep, &late, &woken]).await;
+    let worker = first.start_worker();
+    expect(&first, &[&beside, &asleep, &late, &woken], "asleep").await;
 
-    let Processes { worker, client, .. } = new;
+    // In a deploy, this process migrates the tables of the sleeping jobs.
+    let next = Client::spawn(fleet, next);
+    assert!(signal(&next, &beside).await);
+    expect(&next, &[&beside], "succeeded").await;
+    stop_after_approvals(fleet, worker, &[(&beside, &next)]).await;
+
+    enqueue(&first, &[&adopted, &unstarted]).await;
+    for customer in [&woken, &unstarted] {
+        assert!(signal(&first, customer).await, "{customer}");
+        assert!(!signal(&next, customer).await, "the second signal of {customer} counts");
+    }
+
+    let worker = next.start_worker();
+    expect(&next, &[&woken, &unstarted], "succeeded").await;
+    expect(&next, &[&asleep, &late, &adopted], "asleep").await;
+    let sleeping = [(&*asleep, &next), (&*late, &first), (&*adopted, &first)];
+    for (customer, sender) in sleeping {
+        assert!(signal(sender, customer).await, "{customer}");
+    }
+    expect(&first, &[&asleep, &late, &adopted], "succeeded").await;
+    let signalled_earlier = [(&*woken, &first), (&*unstarted, &first)];
+    stop_after_approvals(fleet, worker, &[&sleeping[..], &signalled_earlier].concat()).await;
+    fleet.stop(first.process).await;
+    fleet.stop(next.process).await;
+}
+
+async fn enqueue(client: &Client<'_>, customers: &[&str]) {
+    for customer in customers {
+        client.run(&format!("enqueue {customer}")).await;
+    }
+}
+
+/// Returns `true` if the signal has counted.
+async fn signal(sender: &Client<'_>, customer: &str) -> bool {
+    sender.run(&format!("signal {customer}")).await.parse().unwrap()
+}
+
+/// Waits until the job of each customer has this state.
+async fn expect(client: &Client<'_>, customers: &[&str], state: &str) {
+    for customer in customers {
+        client.expect(&format!("state {customer}"), state).await;
+    }
+}
+
+/// Stops a worker. Asserts that it has finished only these customers' jobs: each once, and with the signal of its sender.
+async fn stop_after_approvals(fleet: &Fleet, worker: Process, approvals: &[(&str, &Client<'_>)]) {
+    let name = worker.name.clone();
     fleet.stop(worker).await;
-    for line in ["signal woken", "enqueue unstarted", "signal unstarted", "publish"] {
-        command(fleet, &client, line).await;
-    }
-    assert_eq!(lines(fleet, "", "published"), ["2"]);
-    client
-}
-
-/// Runs the last release until it has met each job that isn't asleep.
-async fn roll_back(fleet: &Fleet, sender: Process) {
-    for customer in CUSTOMERS.iter().chain([&REFUSED]) {
-        fleet.record(&sender, &format!("open {customer}"));
-    }
-    let old = Processes::start(fleet, Old).await;
-    command(fleet, &sender, "signal late").await;
-    fleet.stop(sender).await;
-    old.expect(REFUSED, "succeeded succeeded succeeded").await;
-
-    let log = fleet.folder.join(format!("{}.log", old.worker.name));
-    for id in lines(fleet, "", "signalled") {
-        let is_deferral =
-            |line: &str| ["job deferred", "no handler", &id].iter().all(|part| line.contains(part));
-        until("the last release defers the job", || {
-            fs::read_to_string(&log).unwrap().lines().any(is_deferral)
-        })
-        .await;
-    }
-    for customer in CUSTOMERS {
-        old.expect(customer, "waiting").await;
-    }
-    old.stop().await;
-}
-
-/// Deploys this checkout again, and checks the runs of both releases.
-async fn finish(fleet: &Fleet) {
-    let new = Processes::start(fleet, New).await;
-    for customer in ["adopted", "asleep"] {
-        new.expect(customer, "asleep").await;
-        new.run(&format!("signal {customer}")).await;
-    }
-    for customer in CUSTOMERS {
-        new.expect(customer, "succeeded").await;
-    }
-    new.stop().await;
-
-    let mut approved = lines(fleet, "", "approved");
-    approved.sort();
-    assert_eq!(approved, CUSTOMERS.map(|customer| format!("{customer} by {customer} in attempt 1")));
-    assert_eq!(lines(fleet, "", "export"), ["refused began", "refused ended"].repeat(3));
-    assert_eq!(lines(fleet, "", REFUSED).len(), 1);
+    let mut actual = lines(fleet, &name, "approved");
+    actual.sort();
+    let mut expected = Vec::from_iter(
+        approvals
+            .iter()
+            .map(|(customer, sender)| format!("{customer} by {} in attempt 1", sender.process.name)),
+    );
+    expected.sort();
+    assert_eq!(actual, expected, "{name}");
 }

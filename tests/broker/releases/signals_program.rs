@@ -1,19 +1,18 @@
-//! The next version of `limits_program.rs`, whose job waits for an approval. Only this checkout compiles it.
+//! A worker with a relay, or a client, of jobs that wait for an approval. It has the environment variables and the ledger of
+//! `program.rs`.
+//!
+//! This file is also compiled against an earlier release, so it uses only the items of that release.
 
 use std::{env, io, sync::LazyLock, time::Duration};
 
 use queuey::{BoxError, prelude::*, status::JobFilter};
-use queuey_sqlx::{Database, Relay, Signals, Store};
+use queuey_sqlx::{Database, Signals, Store};
 use sqlx::Pool;
 use tokio::{runtime::Builder, task::spawn_blocking};
 
-use crate::program::{DATABASE, FIRST_JOB, queue_name, record, variable};
-
-/// The customer whose service refuses each call.
-pub(crate) const REFUSED: &str = "refused";
+use crate::program::{DATABASE, FIRST_JOB, PROCESS, queue_name, record, variable};
 
 const APPROVAL: &str = "approval";
-const HOUR: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Shop {
@@ -31,7 +30,7 @@ impl QueueSet for Shop {
     }
 
     fn config(&self) -> QueueConfig {
-        QueueConfig::production(self.name())
+        QueueConfig::new(self.name())
     }
 
     fn from_name(name: &str) -> Option<Self> {
@@ -39,10 +38,10 @@ impl QueueSet for Shop {
     }
 }
 
-/// A job of a customer, whose name is also its tag and its signal.
+/// The only job of a customer, whose name is also its tag. Its signal is the name of the sender's process.
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Shop::Work, name = "export", concurrency = 1, concurrency_by = customer, signal = String)]
-struct Export {
+#[job(queue = Shop::Work, name = "refund", signal = String)]
+struct Refund {
     customer: String,
 }
 
@@ -67,56 +66,42 @@ async fn run<DB: Database>() -> Result<(), BoxError> {
     }
     let store = Store::without_relay(pool, backend).await?;
     while let Some(command) = spawn_blocking(|| io::stdin().lines().next()).await?.transpose()? {
-        run_command(&store, &command).await?;
-        record("done");
+        record(&format!("done {}", run_command(&store, &command).await?));
     }
     Ok(())
 }
 
 async fn work<DB: Database>(store: Store<Shop, DB>) -> Result<(), BoxError> {
     let closed = spawn_blocking(|| io::read_to_string(io::stdin()));
-    let worker = store.worker().control(true).handler(FnHandler::<Export, _>::new(export)).build().await?;
-    record("built");
+    let worker = store.worker().handler(FnHandler::<Refund, _>::new(refund)).build().await?;
     worker.run_until(async { drop(closed.await) }).await?;
     store.stop().await;
     Ok(())
 }
 
-async fn export(Export { customer }: Export, ctx: JobContext) -> JobResult {
-    if customer == REFUSED {
-        record(REFUSED);
-        return Err(JobError::key_limited(HOUR, "the quota is used up"));
-    }
-    let signal = Signals::<Export>::of(&ctx).wait(APPROVAL, HOUR).await?;
-    record(&format!("approved {customer} by {} in attempt {}", signal.unwrap_or_default(), ctx.attempt));
+async fn refund(Refund { customer }: Refund, ctx: JobContext) -> JobResult {
+    let signals = Signals::<Refund>::of(&ctx);
+    let sender = signals.wait(APPROVAL, Duration::from_hours(1)).await?;
+    record(&format!("approved {customer} by {} in attempt {}", sender.unwrap_or_default(), ctx.attempt));
     Ok(())
 }
 
-async fn run_command<DB: Database>(store: &Store<Shop, DB>, command: &str) -> Result<(), BoxError> {
-    let (verb, customer) = command.split_once(' ').unwrap_or((command, ""));
-    let list = async || store.tracker.list::<Export>(JobFilter::new().tag(customer)).await;
-    match verb {
-        "enqueue" => {
-            let job = Export { customer: customer.to_owned() };
-            store.enqueue_with(&job, EnqueueOptions::now().tag(customer)).await?;
-        }
-        "signal" => {
-            let id = list().await?.jobs[0].id;
-            let receipt = store.signal::<Export>(id, APPROVAL, &customer.to_owned()).await?;
-            record(&format!("signalled {id}"));
-            record(&format!("receipt {receipt:?}"));
-        }
-        "publish" => {
-            let count = Relay::new(store.pool.clone(), store.producer.backend().clone()).run_once().await?;
-            record(&format!("published {count}"));
-        }
-        "list" => {
-            let jobs = list().await?.jobs;
-            let states =
-                jobs.iter().map(|job| job.awaited_signal.as_ref().map_or(job.state.as_str(), |_| "asleep"));
-            record(&format!("listed {}", Vec::from_iter(states).join(" ")));
-        }
-        _ => return Err(format!("unknown command {command}").into()),
+/// Runs a command, which is a verb and a customer, and returns its result.
+async fn run_command<DB: Database>(store: &Store<Shop, DB>, command: &str) -> Result<String, BoxError> {
+    let (verb, customer) = command.split_once(' ').ok_or("the command lacks a customer")?;
+    if verb == "enqueue" {
+        let job = Refund { customer: customer.to_owned() };
+        return Ok(store.enqueue_with(&job, EnqueueOptions::now().tag(customer)).await?.to_string());
     }
-    Ok(())
+    let mut page = store.tracker.list::<Refund>(JobFilter::new().tag(customer)).await?;
+    let job = page.jobs.pop().ok_or("the customer has no job")?;
+    match verb {
+        "signal" => {
+            let receipt = store.signal::<Refund>(job.id, APPROVAL, &variable(PROCESS)).await?;
+            Ok(receipt.has_counted().to_string())
+        }
+        "state" if job.awaited_signal.is_some() => Ok("asleep".to_owned()),
+        "state" => Ok(job.state.as_str().to_owned()),
+        _ => Err(format!("unknown command {command}").into()),
+    }
 }

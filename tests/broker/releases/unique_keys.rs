@@ -9,7 +9,8 @@ use sqlx::Pool;
 use crate::{
     Fleet, Process, Program,
     Release::{self, New, Old},
-    features::{command, create_database, lines},
+    client::Client,
+    features::{create_database, lines},
     sql_program::Db,
     unique_keys_program::{self, DELAY_LEVEL},
     with_fleet_of,
@@ -55,8 +56,8 @@ async fn run_on<DB: Db>(kind: &str) {
             let url = fleet.database.borrow().clone().unwrap();
             let change = Change {
                 pool: Pool::<DB>::connect(&url).await.unwrap(),
-                first: Client::start(fleet, first).await,
-                next: Client::start(fleet, next).await,
+                first: start_client(fleet, first).await,
+                next: start_client(fleet, next).await,
             };
             change.keep_the_priority_of_a_key().await;
             change.keep_the_due_time_of_a_key().await;
@@ -101,7 +102,7 @@ impl<DB: Db> Change<'_, DB> {
     async fn free_the_keys_of_ended_jobs(&self) {
         let fleet = self.first.fleet;
         let runs = |job: &str| lines(fleet, "", "ran").iter().filter(|own| *own == job).count();
-        let ended = self.first.rebuild().await;
+        let ended = rebuild(&self.first).await;
         assert_eq!(self.first.run("export exported").await, "enqueued");
         self.first.run("begin").await;
         assert_eq!(self.first.run("rebuild").await, ended);
@@ -114,7 +115,7 @@ impl<DB: Db> Change<'_, DB> {
         let worker = self.next.start_worker();
         self.first.run("commit").await;
         assert_eq!(self.next.run("export exported").await, "enqueued");
-        eventually("the key is free", async || self.next.rebuild().await != ended).await;
+        eventually("the key is free", async || rebuild(&self.next).await != ended).await;
         until("both jobs run again", || [runs("rebuild"), runs("exported")] == [2, 2]).await;
         eventually("no copy is left", async || {
             let query = "select 'row' from queuey_outbox where envelope like '%rebuild%'";
@@ -223,40 +224,17 @@ impl<DB: Db> Change<'_, DB> {
     }
 }
 
-/// The process of one release that enqueues and reads jobs.
-struct Client<'a> {
-    fleet: &'a Fleet,
-    release: Release,
-    process: Process,
+/// Starts a client, and waits until it has created or migrated the tables.
+async fn start_client(fleet: &Fleet, release: Release) -> Client<'_> {
+    let client = Client::spawn(fleet, release);
+    client.run("sweeps held").await;
+    client
 }
 
-impl<'a> Client<'a> {
-    async fn start(fleet: &'a Fleet, release: Release) -> Self {
-        let client = Client { fleet, release, process: fleet.spawn(release, Some(0)) };
-        client.run("sweeps held").await;
-        client
-    }
-
-    fn start_worker(&self) -> Process {
-        self.fleet.spawn(self.release, None)
-    }
-
-    /// Runs a command, and returns its result.
-    async fn run(&self, line: &str) -> String {
-        command(self.fleet, &self.process, line).await;
-        lines(self.fleet, &self.process.name, "done").pop().unwrap()
-    }
-
-    /// Enqueues the job without a status, and returns the id of its key's holder.
-    async fn rebuild(&self) -> String {
-        self.run("begin").await;
-        let holder = self.run("rebuild").await;
-        self.run("commit").await;
-        holder
-    }
-
-    /// Repeats a command until it has this result.
-    async fn expect(&self, line: &str, result: &str) {
-        eventually(&format!("`{line}` returns {result}"), async || self.run(line).await == result).await;
-    }
+/// Enqueues the job without a status, and returns the id of its key's holder.
+async fn rebuild(client: &Client<'_>) -> String {
+    client.run("begin").await;
+    let holder = client.run("rebuild").await;
+    client.run("commit").await;
+    holder
 }

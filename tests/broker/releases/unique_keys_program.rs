@@ -33,7 +33,7 @@ impl QueueSet for Shop {
     }
 
     fn config(&self) -> QueueConfig {
-        QueueConfig::production(self.name())
+        QueueConfig::new(self.name())
     }
 
     fn from_name(name: &str) -> Option<Self> {

@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 use crate::{Fleet, LAST_COMMIT, Release, program, with_fleet};
 
 /// The version of the last release. Its build appends the commit.
-const LAST_VERSION: &str = "0.1.1";
+const LAST_VERSION: &str = "0.2.0";
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 

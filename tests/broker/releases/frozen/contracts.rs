@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use queuey::{prelude::*, testing::Contract};
 
 use super::{
-    application::{Case, Office, Post},
+    application::{Case, ChangedOffice, Office, Post},
     releases_with,
 };
 
@@ -30,6 +30,18 @@ fn the_contracts_of_each_release_accept_the_same_jobs_and_refuse_a_harmful_chang
         update::<Office>(&release.join("office.contract.json")).unwrap();
         let error = update::<ChangedPost>(&release.join("post.contract.json")).unwrap_err();
         assert!(error.contains("coupon"), "{release:?}: {error}");
+    }
+}
+
+#[test]
+fn the_contracts_of_each_release_refuse_a_signal_of_another_type() {
+    let files = releases_with("office.contract.json").into_iter().map(|it| it.join("office.contract.json"));
+    let files =
+        Vec::from_iter(files.filter(|file| fs::read_to_string(file).unwrap().contains("office.refund")));
+    assert!(!files.is_empty());
+    for file in files {
+        let error = update::<ChangedOffice>(&file).unwrap_err();
+        assert!(error.contains("in its signal"), "{error}");
     }
 }
 

@@ -17,6 +17,10 @@ const CODE: &str = concat!(
     include_str!("application.rs"),
     "}\nmod writer {\n",
     include_str!("writer.rs"),
+    "}\nmod waits_writer {\n",
+    include_str!("waits_writer.rs"),
+    "}\nmod depot_writer {\n",
+    include_str!("depot_writer.rs"),
     "}\nfn main() { writer::main() }"
 );
 
@@ -30,7 +34,9 @@ async fn freeze_the_last_release() {
     let freezer =
         Freezer { node: &Node::options().management().start().await, writer: &writer, folder: &folder };
     freezer.freeze_contracts();
-    freezer.freeze_host("broker", "broker").await;
+    for name in ["broker", "renaming", "renamed"] {
+        freezer.freeze_host(name, name).await;
+    }
     freezer.freeze_database::<sqlx::Postgres>("postgres").await;
     freezer.freeze_database::<sqlx::MySql>("mysql").await;
     freezer.freeze_database::<sqlx::Sqlite>("sqlite").await;

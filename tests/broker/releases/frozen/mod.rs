@@ -3,6 +3,8 @@
 mod application;
 #[allow(dead_code, reason = "only a release runs it, and this build shows that the next one can")]
 mod writer;
+mod waits_writer;
+mod depot_writer;
 mod freeze;
 mod snapshot;
 mod host;
@@ -10,6 +12,7 @@ mod tables;
 mod runs;
 mod post;
 mod office;
+mod depot;
 mod contracts;
 
 use std::{
@@ -39,6 +42,14 @@ async fn the_broker_data_of_each_release_opens_whole() {
 async fn the_retries_that_each_release_has_left_in_place_run_on_time() {
     let node = Node::options().management().start().await;
     open_each("in_place.jsonl", async |release| post::open_retries_in_place(&node, release).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_renamed_queues_of_each_release_keep_their_pauses_cancellations_events_and_schedules() {
+    let node = Node::options().management().start().await;
+    for file in ["renaming.jsonl", "renamed.jsonl"] {
+        open_each(file, async |release| depot::open(&node, &release.join(file)).await).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

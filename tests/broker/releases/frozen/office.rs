@@ -1,14 +1,20 @@
 //! Opens the data of an application with a store. An early release lacks some of the jobs.
 
-use std::{fs, path::Path, time::Duration};
+use std::{
+    fs,
+    path::Path,
+    time::{Duration, SystemTime},
+};
 
 use queuey::{ops::QueueAccess, prelude::*};
 use queuey_broker_tests::{DatabaseServer, Node, Running, eventually};
-use queuey_sqlx::{Begun, JobFilter, JobState, Progress, Store, Unique, UniqueJob};
+use queuey_sqlx::{Begun, JobFilter, JobState, Progress, Signals, Store, Unique, UniqueJob};
 use sqlx::Pool;
 
 use super::{
-    application::{Case, Export, Import, Letter, Office, Plan, Sweep, Task, Visit},
+    application::{
+        APPROVAL, Case, Export, Import, Letter, Office, Plan, Refund, Sweep, Task, Visit, unix_ms,
+    },
     host::Host,
     runs::{Runs, Stage, list_and_replay},
     snapshot::Note,
@@ -24,7 +30,9 @@ pub(crate) async fn open<DB: Db>(node: &Node, server: Option<&DatabaseServer>, s
     tables::run(&pool, &snapshot.shift.apply_to_text(&fs::read_to_string(sql_file).unwrap())).await;
     let store = Store::start(pool, queuey::connect(&host.url).await.unwrap()).await.unwrap();
     let office = Opened { store, notes: snapshot.notes(), runs: Runs::default() };
+    office.enqueue_the_job_of_a_signal().await;
     office.check_frozen_statuses().await;
+    office.check_waits().await;
     office.check_groups(["running 2/3", "failed 0/1"]).await;
     office.check_taken_keys().await;
     office.enqueue_a_duplicate().await;
@@ -32,7 +40,9 @@ pub(crate) async fn open<DB: Db>(node: &Node, server: Option<&DatabaseServer>, s
 
     let worker = office.start_worker().await;
     office.runs.expect(&office.notes, Stage::BeforeOperator).await;
+    office.check_the_mark_of_a_dead_job().await;
     office.release_held_and_dead_jobs(&held_sweeps).await;
+    office.release_sleeping_and_paused_jobs().await;
     office.runs.expect(&office.notes, Stage::AfterOperator).await;
     office.check_final_statuses().await;
     office.check_groups(["succeeded 3/3", "succeeded 1/1"]).await;
@@ -52,14 +62,24 @@ struct Opened<DB: Db> {
 }
 
 impl<DB: Db> Opened<DB> {
+    /// Enqueues the job whose signal the release has stored without a status.
+    async fn enqueue_the_job_of_a_signal(&self) {
+        let name = "refund signalled before its enqueue";
+        let Some(id) = self.id(name) else { return };
+        let job = Refund { case: Case { name: name.to_owned(), plan: Plan::Signalled } };
+        self.store.enqueue_with(&job, EnqueueOptions::now().job_id(id)).await.unwrap();
+    }
+
     async fn check_frozen_statuses(&self) {
         for note in &self.notes {
             let Some(state) = self.state(note).await else { continue };
             let expected = match note.plan {
-                Plan::Waiting | Plan::Deferred => JobState::Waiting,
-                Plan::Held => JobState::Held,
+                Plan::Waiting | Plan::Deferred | Plan::Asleep | Plan::TimingOut | Plan::Signalled => {
+                    JobState::Waiting
+                }
+                Plan::Held | Plan::Refused => JobState::Held,
                 Plan::Running => JobState::Interrupted,
-                Plan::Saved => JobState::Retrying,
+                Plan::Saved | Plan::Woken | Plan::TimedOut | Plan::Unreadable => JobState::Retrying,
                 Plan::Dead => JobState::Dead,
                 Plan::Done => JobState::Succeeded,
                 // The states of the others depend on the release, or on the progress of the relay.
@@ -78,6 +98,27 @@ impl<DB: Db> Opened<DB> {
         }
         let tagged = self.store.tracker.list::<Letter>(JobFilter::new().tag("urgent")).await.unwrap();
         assert_eq!(tagged.jobs.first().map(|job| job.id), self.id("letter tagged"));
+    }
+
+    /// Asserts that a sleeping job shows its wait, and that a further signal replaces only an unreadable one.
+    async fn check_waits(&self) {
+        let Some(id) = self.id("refund asleep") else { return };
+        let status = self.store.status::<Refund>(id).await.unwrap().unwrap();
+        assert_eq!(status.awaited_signal.as_deref(), Some(APPROVAL));
+        for name in ["refund signalled", "refund woken", "refund timed out", "refund cancelled"] {
+            assert!(!self.signal(name).await, "a further signal of `{name}` counts");
+        }
+        assert!(self.signal("refund with an unreadable signal").await);
+    }
+
+    /// Asserts that the mark outlasts the retention, so that a late replay finds it.
+    async fn check_the_mark_of_a_dead_job(&self) {
+        let Some(id) = self.id("task applied and dead") else { return };
+        let late_ms = unix_ms(SystemTime::now() + Duration::from_hours(399 * 24));
+        let query = format!(
+            "select 'row' from queuey_once where name like 'effect:%' and job_id = '{id}' and expires_at > {late_ms}"
+        );
+        assert_eq!(tables::run(&self.store.pool, &query).await.len(), 1);
     }
 
     async fn check_final_statuses(&self) {
@@ -140,11 +181,14 @@ impl<DB: Db> Opened<DB> {
         let task = FnHandler::<Task, _>::new(move |job, ctx| run_task(store.clone(), runs.clone(), job, ctx));
         let runs = self.runs.clone();
         let import = FnHandler::<Import, _>::answering(move |job, ctx| run_import(runs.clone(), job, ctx));
+        let runs = self.runs.clone();
+        let refund = FnHandler::<Refund, _>::new(move |job, ctx| run_refund(runs.clone(), job, ctx));
         let builder = self
             .store
             .worker()
             .handler(task)
             .handler(import)
+            .handler(refund)
             .handler(self.runs.handler(|job: Letter| job.case))
             .handler(self.runs.handler(|job: Export| job.case))
             .handler(self.runs.handler(|job: Visit| job.case))
@@ -170,6 +214,21 @@ impl<DB: Db> Opened<DB> {
         .await;
     }
 
+    async fn release_sleeping_and_paused_jobs(&self) {
+        if self.id("refund asleep").is_some() {
+            assert!(self.signal("refund asleep").await);
+        }
+        if self.id("export refused").is_some() {
+            assert!(self.store.resume_key::<Export>("refused").await.unwrap(), "the pause has ended");
+        }
+    }
+
+    /// Returns `true` if the signal has counted.
+    async fn signal(&self, name: &str) -> bool {
+        let id = self.id(name).unwrap();
+        self.store.signal::<Refund>(id, APPROVAL, &"opened".to_owned()).await.unwrap().has_counted()
+    }
+
     async fn list_sweeps(&self, state: JobState) -> Vec<uuid::Uuid> {
         let page = self.store.tracker.list::<Sweep>(JobFilter::new().state(state).limit(1_000)).await;
         page.unwrap().jobs.iter().map(|job| job.id).collect()
@@ -182,6 +241,7 @@ impl<DB: Db> Opened<DB> {
             "import" => tracker.status::<Import>(id).await.unwrap().map(|status| status.state),
             "letter" => tracker.status::<Letter>(id).await.unwrap().map(|status| status.state),
             "export" => tracker.status::<Export>(id).await.unwrap().map(|status| status.state),
+            "refund" => tracker.status::<Refund>(id).await.unwrap().map(|status| status.state),
             _ => return None,
         };
         Some(state.unwrap_or_else(|| panic!("`{}` has no status", note.name)))
@@ -204,4 +264,11 @@ async fn run_import(runs: Runs, job: Import, ctx: JobContext) -> Result<String, 
     let cursor = Progress::of(&ctx).cursor()?;
     runs.record(job.case, ctx, cursor);
     Ok("opened".to_owned())
+}
+
+async fn run_refund(runs: Runs, job: Refund, ctx: JobContext) -> JobResult {
+    let signal = Signals::<Refund>::of(&ctx).wait(APPROVAL, Duration::from_hours(24)).await?;
+    let outcome = signal.map_or_else(|| "deadline".to_owned(), |value| format!("signal {value}"));
+    runs.record(job.case, ctx, Some(outcome));
+    Ok(())
 }

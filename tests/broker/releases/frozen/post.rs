@@ -13,7 +13,7 @@ use super::{
 };
 
 /// The due time of each report that has run.
-type Reports = Arc<Mutex<Vec<u64>>>;
+pub(crate) type Reports = Arc<Mutex<Vec<u64>>>;
 
 pub(crate) async fn open(node: &Node, release: &Path) {
     let host = Host::create(node).await;
@@ -75,7 +75,7 @@ fn check_order_and_options(runs: &Runs) {
 }
 
 /// Asserts that the schedule continues after its last frozen run, without a gap or a repeat.
-async fn check_schedule(reports: &Reports, frozen_at_ms: u64) {
+pub(crate) async fn check_schedule(reports: &Reports, frozen_at_ms: u64) {
     let missed_runs = AGE.as_secs();
     let has_run = |second: u64| reports.lock().unwrap().contains(&((frozen_at_ms / 1_000 + second) * 1_000));
     until("the missed runs are made up for", || (0..missed_runs).all(has_run)).await;

@@ -26,7 +26,7 @@ pub(crate) struct Runs(Arc<Mutex<Vec<Run>>>);
 pub(crate) struct Run {
     pub(crate) name: String,
     pub(crate) ctx: JobContext,
-    /// The result of `begin_once` or the cursor, if the job has found one.
+    /// The result of `begin_once`, the cursor or the outcome of a wait, if the job has found one.
     found: Option<String>,
     at_ms: u64,
 }
@@ -34,7 +34,7 @@ pub(crate) struct Run {
 /// A part of a test.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Stage {
-    /// The dead and the held jobs still wait.
+    /// The dead and the held jobs still wait, and so do those that need a signal.
     BeforeOperator,
     AfterOperator,
 }
@@ -89,14 +89,25 @@ impl Run {
 
 fn expected_runs(plan: Plan, stage: Stage) -> Vec<String> {
     let runs: &[&str] = match plan {
-        Plan::Dead | Plan::Held if stage == Stage::BeforeOperator => &[],
+        Plan::Dead | Plan::AppliedAndDead | Plan::Held | Plan::Refused | Plan::Asleep
+            if stage == Stage::BeforeOperator =>
+        {
+            &[]
+        }
         Plan::Waiting | Plan::Behind | Plan::Held | Plan::Running => &["attempt 1"],
-        Plan::Deferred => &["attempt 1, deferred"],
+        Plan::Deferred | Plan::Refused => &["attempt 1, deferred"],
         Plan::Retried => &["attempt 2"],
         Plan::Applied => &["attempt 2, already done"],
         Plan::Saved => &["attempt 2, page 2"],
         Plan::Shared => &["attempt 2", "attempt 2"],
         Plan::Dead => &["attempt 1, replayed"],
+        Plan::AppliedAndDead => &["attempt 1, replayed, already done"],
+        Plan::Asleep => &["attempt 1, signal opened"],
+        Plan::TimingOut => &["attempt 1, deadline"],
+        Plan::Signalled => &["attempt 1, signal frozen"],
+        Plan::Woken => &["attempt 2, signal frozen"],
+        Plan::TimedOut => &["attempt 2, deadline"],
+        Plan::Unreadable => &["attempt 2, signal opened"],
         Plan::Cancelled | Plan::Outdated | Plan::Done | Plan::Parent | Plan::Locked => &[],
     };
     runs.iter().map(|&run| run.to_owned()).collect()

@@ -1,6 +1,6 @@
 //! The program that leaves a job in each state. It prints its jobs and the time of its end, as lines of a snapshot.
 //!
-//! It runs only as a build of the last release. Its argument is `broker`, `contracts`, or the URL of a database.
+//! It runs only as a build of the last release. Its argument is `broker`, `renaming`, `renamed`, `contracts`, or the URL of a database.
 
 use std::{
     collections::BTreeMap,
@@ -17,25 +17,29 @@ use queuey_sqlx::{Database, Group, Progress, Store, Unique};
 use sqlx::Pool;
 use tokio::time::sleep;
 
-use super::application::{
-    Case, Entry, Export, Import, Letter, Mail, Office, Order, Plan, Post, Report, Signup, Sweep, Task, Visit,
-    schedule_reports, unix_ms,
+use super::{
+    application::{
+        Case, Entry, Export, Import, Letter, Mail, Office, Order, Plan, Post, Refund, Report, Signup, Sweep,
+        Task, Visit, schedule_reports, unix_ms,
+    },
+    depot_writer::{Rename, write_depot},
+    waits_writer::{leave_outcomes, leave_sleeping_jobs, run_refund},
 };
 
 /// Delay of all delayed jobs, retries and deferrals. It takes two delay levels, and the first outlasts the freeze.
-const DELAY: Duration = Duration::from_secs(66);
+pub(super) const DELAY: Duration = Duration::from_secs(66);
 
 /// Time that a worker gets for the writes that no call reports.
-const SETTLING_TIME: Duration = Duration::from_secs(2);
+pub(super) const SETTLING_TIME: Duration = Duration::from_secs(2);
 
-const DAY: Duration = Duration::from_secs(86_400);
+pub(super) const DAY: Duration = Duration::from_secs(86_400);
 
 static NOTES: Mutex<BTreeMap<String, Note>> = Mutex::new(BTreeMap::new());
 
 /// `true` once an open transaction has locked the keys of the jobs with [`Plan::Locked`].
 static ARE_KEYS_LOCKED: AtomicBool = AtomicBool::new(false);
 
-type Outcome = Result<(), BoxError>;
+pub(super) type Outcome = Result<(), BoxError>;
 
 struct Note {
     plan: Plan,
@@ -53,6 +57,8 @@ pub(crate) async fn main() {
         Some("postgres") => write_office::<sqlx::Postgres>(&argument).await,
         Some("mysql") => write_office::<sqlx::MySql>(&argument).await,
         Some("sqlite") => write_office::<sqlx::Sqlite>(&argument).await,
+        Some("renaming") => write_depot(Rename::Unfinished).await,
+        Some("renamed") => write_depot(Rename::Finished).await,
         _ => write_post().await,
     };
     outcome.expect("the program runs to its end");
@@ -130,18 +136,23 @@ async fn write_office<DB: Database>(url: &str) -> Outcome {
         .handler(FnHandler::<Import, _>::answering(run_import))
         .handler(FnHandler::<Export, _>::new(async |job, _| run(job.case).await))
         .handler(FnHandler::<Visit, _>::new(async |job, _| run(job.case).await))
+        .handler(FnHandler::<Refund, _>::new(run_refund))
         .handler(FnHandler::<Sweep, _>::new(async |_, _| Ok(())))
-        .queues(&[Office::Work]);
+        .queues(&[Office::Work])
+        .control(true);
     tokio::spawn(builder.build().await?.run());
     sleep(SETTLING_TIME).await;
+    leave_outcomes(&store).await?;
     leave_marks(&store).await?;
     leave_statuses(&store).await?;
     leave_groups(&store).await?;
     leave_limits(&store).await?;
+    leave_a_paused_key(&store).await?;
     leave_replaced_jobs(&store).await?;
     leave_shared_retries(&store).await?;
     leave_rows(&store).await?;
     leave_keys(&store).await?;
+    leave_sleeping_jobs(&store).await?;
     wait_for_runs().await?;
     // An open transaction locks all of SQLite.
     if !url.starts_with("sqlite") {
@@ -156,6 +167,7 @@ async fn leave_marks<DB: Database>(store: &Store<Office, DB>) -> Outcome {
         ("task applied", Plan::Applied),
         ("task running", Plan::Running),
         ("task dead", Plan::Dead),
+        ("task applied and dead", Plan::AppliedAndDead),
     ] {
         note_id(name, store.enqueue(&Task { case: case(name, plan) }).await?);
     }
@@ -200,6 +212,14 @@ async fn leave_limits<DB: Database>(store: &Store<Office, DB>) -> Outcome {
         ("export behind", Plan::Behind, "busy"),
     ] {
         note_id(name, store.enqueue(&Export { case: case(name, plan), customer: customer.into() }).await?);
+    }
+    Ok(())
+}
+
+async fn leave_a_paused_key<DB: Database>(store: &Store<Office, DB>) -> Outcome {
+    for (name, plan) in [("export refused", Plan::Refused), ("export behind the pause", Plan::Held)] {
+        note_id(name, store.enqueue(&Export { case: case(name, plan), customer: "refused".into() }).await?);
+        wait_until(|| with_note(name, |note| has_started(note))).await?;
     }
     Ok(())
 }
@@ -269,7 +289,7 @@ async fn crash_with_locked_keys<DB: Database>(store: &Store<Office, DB>) -> Outc
 }
 
 async fn run_task<DB: Database>(store: Store<Office, DB>, job: Task, ctx: JobContext) -> JobResult {
-    if job.case.plan == Plan::Applied {
+    if matches!(job.case.plan, Plan::Applied | Plan::AppliedAndDead) {
         let mut tx = store.begin().await?;
         let _ = store.on(&mut tx).begin_once(&ctx).await?;
         tx.commit().await?;
@@ -290,10 +310,16 @@ async fn run_import(job: Import, ctx: JobContext) -> Result<String, JobError> {
     run(job.case).await.map(|()| "frozen".to_owned())
 }
 
-async fn run(Case { name, plan }: Case) -> JobResult {
+pub(super) async fn run(Case { name, plan }: Case) -> JobResult {
     with_note(&name, |note| note.runs += 1);
     match plan {
-        Plan::Waiting | Plan::Behind | Plan::Held | Plan::Cancelled => {
+        Plan::Waiting
+        | Plan::Behind
+        | Plan::Held
+        | Plan::Cancelled
+        | Plan::Asleep
+        | Plan::TimingOut
+        | Plan::Signalled => {
             eprintln!("the job `{name}` has started, but must wait");
             process::exit(1)
         }
@@ -302,11 +328,19 @@ async fn run(Case { name, plan }: Case) -> JobResult {
             note_delay(&name);
             Err(JobError::deferred_msg(DELAY, "as planned"))
         }
-        Plan::Retried | Plan::Applied | Plan::Saved | Plan::Shared | Plan::Outdated => {
+        Plan::Retried
+        | Plan::Applied
+        | Plan::Saved
+        | Plan::Shared
+        | Plan::Outdated
+        | Plan::Woken
+        | Plan::TimedOut
+        | Plan::Unreadable => {
             note_delay(&name);
             Err(JobError::retry_after(DELAY, "as planned"))
         }
-        Plan::Dead => Err(JobError::fatal_msg("as planned")),
+        Plan::Refused => Err(JobError::key_limited(DAY, "as planned")),
+        Plan::Dead | Plan::AppliedAndDead => Err(JobError::fatal_msg("as planned")),
         Plan::Done | Plan::Parent => Ok(()),
         Plan::Locked => {
             wait_until(|| ARE_KEYS_LOCKED.load(Ordering::Relaxed)).await.expect("the keys are locked");
@@ -315,7 +349,7 @@ async fn run(Case { name, plan }: Case) -> JobResult {
     }
 }
 
-fn case(name: &str, plan: Plan) -> Case {
+pub(super) fn case(name: &str, plan: Plan) -> Case {
     // A group has a note for its id, but no run.
     let runs = usize::from(name.starts_with("group"));
     NOTES.lock().expect("no panic").insert(name.to_owned(), Note { plan, id: None, due_ms: None, runs });
@@ -328,14 +362,18 @@ fn delayed(name: &str) -> Case {
     case
 }
 
-fn note_id(name: &str, id: impl ToString) {
+pub(super) fn note_id(name: &str, id: impl ToString) {
     with_note(name, move |note| note.id = Some(id.to_string()));
 }
 
 /// Notes the due time of the job's first delay.
-fn note_delay(name: &str) {
+pub(super) fn note_delay(name: &str) {
     // A database may round its clock down.
-    let due_ms = unix_ms(SystemTime::now() + DELAY) - 2;
+    note_time(name, unix_ms(SystemTime::now() + DELAY) - 2);
+}
+
+/// Notes a time, unless the note has one.
+pub(super) fn note_time(name: &str, due_ms: u64) {
     with_note(name, |note| *note.due_ms.get_or_insert(due_ms));
 }
 
@@ -345,7 +383,10 @@ fn with_note<T>(name: &str, change: impl FnOnce(&mut Note) -> T) -> T {
 
 /// Returns `true` if the job has started, or isn't meant to.
 fn has_started(note: &Note) -> bool {
-    note.runs > 0 || matches!(note.plan, Plan::Waiting | Plan::Behind | Plan::Held | Plan::Cancelled)
+    let is_unstarted = matches!(note.plan, Plan::Waiting | Plan::Behind | Plan::Held | Plan::Cancelled);
+    // A run counts only after its wait.
+    let precedes_outcome = matches!(note.plan, Plan::Asleep | Plan::TimingOut | Plan::Signalled);
+    note.runs > 0 || is_unstarted || precedes_outcome
 }
 
 async fn wait_for_runs() -> Outcome {
@@ -364,7 +405,7 @@ async fn wait_until(condition: impl Fn() -> bool) -> Outcome {
 }
 
 /// Prints the notes, and exits without a shutdown.
-fn crash() -> ! {
+pub(super) fn crash() -> ! {
     println!(r#"{{"frozen_at_ms":{}}}"#, unix_ms(SystemTime::now()));
     for (name, Note { plan, id, due_ms, .. }) in &*NOTES.lock().expect("no panic") {
         let id = id.as_ref().map(|id| format!(r#","id":"{id}""#)).unwrap_or_default();
