@@ -235,8 +235,18 @@ async fn with_fleet_of(program: &'static Program, name: &str, test: impl AsyncFn
     fs::create_dir(&data).unwrap();
     File::create(&ledger).unwrap();
     println!("ledger and logs: {}", folder.display());
-    let (database, processes) = Default::default();
-    let fleet = Fleet { url: url.clone().into(), database, queue, folder, data, ledger, program, processes };
+    let (database, rename_steps, processes) = Default::default();
+    let fleet = Fleet {
+        url: url.clone().into(),
+        database,
+        queue,
+        folder,
+        data,
+        ledger,
+        program,
+        rename_steps,
+        processes,
+    };
     let result = AssertUnwindSafe(test(&fleet)).catch_unwind().await;
     let admin = Admin::new(&url);
     for shard in program::config(&fleet.queue).shard_names() {
@@ -265,6 +275,8 @@ struct Fleet {
     data: PathBuf,
     ledger: PathBuf,
     program: &'static Program,
+    /// The steps of a queue's rename that new processes have taken.
+    rename_steps: Cell<u8>,
     /// Number of processes so far.
     processes: Cell<usize>,
 }
@@ -305,6 +317,7 @@ impl Fleet {
             .env("AMQP_URL", &*self.url.borrow())
             .env(program::QUEUE, &self.queue)
             .env(program::LEDGER, &self.ledger)
+            .env(program::RENAME_STEPS, self.rename_steps.get().to_string())
             .env(program::PROCESS, &name);
         command.envs(first_job.map(|job| (program::FIRST_JOB, job.to_string())));
         command.envs(self.database.borrow().as_ref().map(|url| (program::DATABASE, url)));

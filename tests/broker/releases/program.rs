@@ -25,6 +25,9 @@ pub(crate) const FIRST_JOB: &str = "QUEUEY_TEST_FIRST_JOB";
 /// Environment variable with the URL of the database, for the programs that have one.
 pub(crate) const DATABASE: &str = "QUEUEY_TEST_STORE";
 
+/// The variable that is 0 before the rename of the queue, 1 while the new queue drains it, and 2 afterwards.
+pub(crate) const RENAME_STEPS: &str = "QUEUEY_TEST_RENAME_STEPS";
+
 /// End of the name of a queue that has a shared rate and cancellations in place of shards.
 pub(crate) const LIMITED: &str = "limited";
 

@@ -2,6 +2,8 @@
 
 use std::env;
 
+use queuey_broker_tests::{Admin, shared_broker};
+
 use crate::{
     Fleet, Process, Program,
     Release::{self, New, Old},
@@ -47,6 +49,10 @@ async fn run_on<DB: Db>(kind: &str) {
         let _server = create_database::<DB>(fleet, kind).await;
         hand_over(fleet, Old, New).await;
         hand_over(fleet, New, Old).await;
+        rename(fleet).await;
+        for queue in signals_program::queue_names(&fleet.queue) {
+            Admin::new(&shared_broker()).delete_all(&queue, &[]).await;
+        }
     })
     .await;
 }
@@ -93,6 +99,39 @@ async fn hand_over(fleet: &Fleet, first: Release, next: Release) {
     stop_after_approvals(fleet, worker, &[&sleeping[..], &signalled_earlier].concat()).await;
     fleet.stop(first.process).await;
     fleet.stop(next.process).await;
+}
+
+/// Renames the queue as the runbook does, while clients of both releases have the names of each step.
+async fn rename(fleet: &Fleet) {
+    let [before, late, during, for_old, of_old] = ["before", "late", "during", "for-old", "of-old"];
+    let (old, unrenamed) = (Client::spawn(fleet, Old), Client::spawn(fleet, New));
+    let old_worker = old.start_worker();
+    enqueue(&old, &[before]).await;
+    expect(&old, &[before], "asleep").await;
+
+    fleet.rename_steps.set(1);
+    let (old_draining, draining) = (Client::spawn(fleet, Old), Client::spawn(fleet, New));
+    let worker = draining.start_worker();
+    enqueue(&draining, &[during, for_old]).await;
+    enqueue(&old_draining, &[of_old]).await;
+    expect(&draining, &[during, for_old, of_old], "asleep").await;
+    for (customer, sender) in [(before, &draining), (during, &unrenamed), (for_old, &old_draining)] {
+        assert!(signal(sender, customer).await, "{customer}");
+        expect(sender, &[customer], "succeeded").await;
+    }
+    fleet.stop(old_worker).await;
+    enqueue(&old, &[late]).await;
+    expect(&draining, &[late], "asleep").await;
+    fleet.stop(worker).await;
+
+    fleet.rename_steps.set(2);
+    let renamed = Client::spawn(fleet, New);
+    let worker = renamed.start_worker();
+    for customer in [late, of_old] {
+        assert!(signal(&renamed, customer).await, "{customer}");
+    }
+    expect(&renamed, &[before, late, during, for_old, of_old], "succeeded").await;
+    stop_after_approvals(fleet, worker, &[(late, &renamed), (of_old, &renamed)]).await;
 }
 
 async fn enqueue(client: &Client<'_>, customers: &[&str]) {

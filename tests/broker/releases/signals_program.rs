@@ -10,7 +10,7 @@ use queuey_sqlx::{Database, Signals, Store};
 use sqlx::Pool;
 use tokio::{runtime::Builder, task::spawn_blocking};
 
-use crate::program::{DATABASE, FIRST_JOB, PROCESS, queue_name, record, variable};
+use crate::program::{DATABASE, FIRST_JOB, PROCESS, RENAME_STEPS, queue_name, record, variable};
 
 const APPROVAL: &str = "approval";
 
@@ -20,22 +20,33 @@ enum Shop {
 }
 
 impl QueueSet for Shop {
+    const QUEUE_PREFIX: &'static str = "signals";
+
     fn all() -> &'static [Self] {
         &[Shop::Work]
     }
 
     fn name(&self) -> &'static str {
-        static NAME: LazyLock<String> = LazyLock::new(queue_name);
+        static NAME: LazyLock<String> = LazyLock::new(|| {
+            let [former, new] = queue_names(&queue_name());
+            if env::var(RENAME_STEPS).is_ok_and(|steps| steps != "0") { new } else { former }
+        });
         &NAME
     }
 
     fn config(&self) -> QueueConfig {
-        QueueConfig::new(self.name())
+        let (config, [former, _]) = (QueueConfig::new(self.name()), queue_names(&queue_name()));
+        if env::var(RENAME_STEPS).is_ok_and(|steps| steps == "1") { config.drains(former) } else { config }
     }
 
     fn from_name(name: &str) -> Option<Self> {
         (name == Shop::Work.name()).then_some(Shop::Work)
     }
+}
+
+/// Returns the names of a fleet's queue before and after its rename.
+pub(crate) fn queue_names(fleet: &str) -> [String; 2] {
+    ["", ".v2"].map(|suffix| format!("signals.{}{suffix}", fleet.replace('.', "-")))
 }
 
 /// The only job of a customer, whose name is also its tag. Its signal is the name of the sender's process.
