@@ -32,8 +32,7 @@ pub enum Error {
     /// [`begin_once`](crate::OnConnection::begin_once) has found the mark that an earlier call of the same run asked for. The
     /// attempt fails even if the handler ignores this error.
     #[error(
-        "`begin_once` guards one change of a job, and this run has called it before: make both changes in one transaction, enqueue \
-         a job for the second change, or save a cursor with each"
+        "this run has called `begin_once` before: make both changes in one transaction, or enqueue a job for the second"
     )]
     SecondEffect,
     /// The tables are missing or have an earlier version, or this user may not read all of them.

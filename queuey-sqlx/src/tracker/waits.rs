@@ -42,14 +42,14 @@ impl Waits {
     pub(super) fn open(&mut self, name: &str) -> Result<(), Ending> {
         if let Some(open) = &self.open {
             return Err(Ending::Mistake(format!(
-                "the handler waits for the signals `{open}` and `{name}` at once, but a job has one wait at a time: for either \
-                 signal, wait under one name for an enum; for both, wait for each in turn"
+                "the waits `{open}` and `{name}` overlap: for either signal, wait under one name for an enum; for both, wait for \
+                 each in turn"
             )));
         }
         if self.returned.contains(name) {
             return Err(Ending::Mistake(format!(
-                "the handler waits for the signal `{name}` again, although its first outcome stands: keep that outcome in a \
-                 variable; for a reminder, wait once for the whole time, and enqueue the reminder as a delayed job of its own"
+                "the wait `{name}` has returned before: wait once and keep the outcome, and enqueue the reminder as a delayed job \
+                 of its own"
             )));
         }
         self.open = Some(name.to_owned());
