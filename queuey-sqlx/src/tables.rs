@@ -27,6 +27,7 @@ use crate::{
             upkeep::{resume_key, set_limit},
         },
         duplicates::effects::shorten_marks,
+        job_key::JobKey,
         signals,
         status::{
             adding::for_each_tracked, change::Change, identity::Identity, reading::StatusReader,
@@ -37,7 +38,6 @@ use crate::{
             changes::{Terms, apply_changes},
             erasure::erase,
         },
-        unique::job_key::JobKey,
         withdrawal::{end_of, withdraw},
     },
     table::{

@@ -2,6 +2,7 @@
 
 pub(crate) mod counters;
 pub(crate) mod cancellations;
+pub(crate) mod job_key;
 pub(crate) mod signals;
 pub(crate) mod status;
 pub(crate) mod merging;

@@ -10,6 +10,7 @@ use crate::{
     database::{LockWait, MAX_ROWS, Mode, Pool, Transaction, transact},
     feature::{
         duplicates::effects::shorten_marks,
+        job_key::JobKey,
         status::{
             change::{CHAIN_ENDED, Change, Ending, imported_at},
             identity::Identity,
@@ -20,7 +21,6 @@ use crate::{
             Statuses,
             changes::{Reach, Terms, apply_changes},
         },
-        unique::job_key::JobKey,
     },
     table::{groups::FollowUp, once::unique_keys, outbox, outbox::selection::Selection, tags},
 };

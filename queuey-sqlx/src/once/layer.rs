@@ -24,9 +24,10 @@ use crate::{
             claim::Claim,
             decide::{Decision, Facts, decide},
         },
+        job_key::JobKey,
         status::identity::Identity,
         tracking::TRACKER_NAME,
-        unique::{enqueue::RUNNING_JOB, job_key::JobKey, release::KeyOutcome, retries::Retry},
+        unique::{enqueue::RUNNING_JOB, release::KeyOutcome, retries::Retry},
     },
     once::{LAYER_NAME, Once},
     table::{

@@ -10,9 +10,9 @@ use crate::{
     Error, Result,
     database::Transaction,
     feature::{
+        job_key::DEBOUNCED_METADATA,
         status::{adding::record_enqueued, identity::Identity},
         unique::{
-            job_key::DEBOUNCED_METADATA,
             many_keys::acquire_all,
             options::{Unique, UniqueJob},
             request::{Acquired, UniqueEnqueue},

@@ -12,12 +12,12 @@ use crate::{
     Result,
     database::Database,
     feature::{
+        job_key::JobKey,
         status::{
             identity::Identity,
             request::{StatusRequest, Target},
             verdict::EndVerdict,
         },
-        unique::job_key::JobKey,
     },
     table::groups::FollowUp,
     tracker::{

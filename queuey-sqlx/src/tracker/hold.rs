@@ -15,13 +15,13 @@ use crate::{
     database::{Database, Mode, Pool, transact},
     feature::{
         concurrency::{schedules::ScheduledRun, unique_keys::keep_keys_of_held, upkeep::pause_key},
+        job_key::JobKey,
         status::{
             change::{Change, HeldJob, Start, Wish, imported_at},
             identity::Identity,
             request::StatusRequest,
             verdict::Verdict,
         },
-        unique::job_key::JobKey,
     },
     table::key_id::{KeyId, Rank},
     tracker::{

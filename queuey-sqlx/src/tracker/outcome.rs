@@ -13,13 +13,13 @@ use crate::{
     Result,
     database::records::Json,
     feature::{
+        job_key::JobKey,
         status::{
             adding::for_each_tracked,
             change::{CHAIN_ENDED, Change, Ending, imported_at},
             identity::Identity,
             request::StatusRequest,
         },
-        unique::job_key::JobKey,
     },
     table::jobs::job_row::Success,
     tracker::{progress::Progress, run::Run},

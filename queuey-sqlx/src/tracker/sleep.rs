@@ -10,6 +10,7 @@ use crate::{
     Result,
     database::{Database, LockWait, Mode, Transaction, failure::Failure, transact},
     feature::{
+        job_key::JobKey,
         signals::{Address, describe_wait},
         status::{
             change::Change,
@@ -17,7 +18,6 @@ use crate::{
             verdict::Verdict,
         },
         tracking::changes::{Terms, apply_changes},
-        unique::job_key::JobKey,
     },
     table::{jobs, outbox::asleep, signals, time::unsigned},
     tracker::{

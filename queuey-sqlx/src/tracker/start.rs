@@ -27,13 +27,13 @@ use crate::{
     Error, Result,
     database::{Database, Mode, lease::Lease, records::Json, transact},
     feature::{
+        job_key::JobKey,
         status::{
             change::{Change, Start, Wish, imported_at},
             identity::Identity,
             request::StatusRequest,
             verdict::StartVerdict,
         },
-        unique::job_key::JobKey,
     },
     table::{cursors::RunId, jobs, jobs::plain::DeclaredNames, time::NEVER},
     tracker::{Tracker, run::Run},

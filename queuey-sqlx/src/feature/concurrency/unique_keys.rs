@@ -7,7 +7,7 @@ use queuey_core::Envelope;
 use crate::{
     Result,
     database::{MAX_ROWS, Mode, Pool, Transaction, transact},
-    feature::{concurrency::LockedLimits, unique::job_key::JobKey},
+    feature::{concurrency::LockedLimits, job_key::JobKey},
     table::{
         key_id::KeyId,
         once::{unique_keys, unique_keys::KeyChange},

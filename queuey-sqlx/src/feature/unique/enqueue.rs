@@ -11,10 +11,10 @@ use crate::{
     database::Transaction,
     feature::{
         duplicates::owned::{LockedKey, OwnedKey},
+        job_key::{JobKey, REPLACES_RETRIES_METADATA},
         status::{DEFAULT_RETENTION, change::Change, identity::Identity, request::StatusRequest},
         tracking::changes::{Terms, apply_changes},
         unique::{
-            job_key::{JobKey, REPLACES_RETRIES_METADATA},
             request::{Acquired, UniqueEnqueue},
             sharing,
         },

@@ -1,7 +1,6 @@
 //! Unique keys: an enqueue takes one, and a worker or a cancellation releases it.
 
 pub(crate) mod options;
-pub(crate) mod job_key;
 pub(crate) mod cancelled;
 pub(crate) mod request;
 pub(crate) mod enqueue;

@@ -7,14 +7,12 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    feature::duplicates::owned::OwnedKey,
+    feature::{duplicates::owned::OwnedKey, job_key::DEFAULT_EXPIRY},
     table::{
         once::names::{Purpose, Subject},
         owner::Owner,
     },
 };
-
-pub(super) const DEFAULT_EXPIRY: Duration = Duration::from_secs(86_400);
 
 /// The times after which a debounced job is due.
 #[derive(Debug, Clone, Copy)]

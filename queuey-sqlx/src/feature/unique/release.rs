@@ -29,7 +29,8 @@ use crate::{
     feature::{
         cancellations::{Pending, TagSearch, may_be_of_tag},
         counters::count_once,
-        unique::{job_key::JobKey, patience::Patience},
+        job_key::JobKey,
+        unique::patience::Patience,
     },
     table::{
         once::{knocks, unique_keys, unique_keys::KeyChange},

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::Transaction,
-    feature::{status::adding::record_enqueued, unique::job_key::DEBOUNCED_METADATA},
+    feature::{job_key::DEBOUNCED_METADATA, status::adding::record_enqueued},
     table::{
         once::{
             keys::{Holder, Key},

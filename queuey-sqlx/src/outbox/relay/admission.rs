@@ -18,8 +18,8 @@ use crate::{
     feature::{
         concurrency::upkeep::{Applicant, admit_or_hold},
         counters::count_error,
+        job_key::JobKey,
         status::identity::{Identity, Limited},
-        unique::job_key::JobKey,
     },
     outbox::{
         relay::{Engine, lanes::Task},

@@ -25,8 +25,8 @@ use crate::{
         broker_use,
         concurrency::upkeep::{Applicant, withdraw},
         counters::{count_error, count_published},
+        job_key::{DEBOUNCED_METADATA, JobKey},
         status::identity::Identity,
-        unique::job_key::{DEBOUNCED_METADATA, JobKey},
     },
     outbox::relay::{
         Engine,

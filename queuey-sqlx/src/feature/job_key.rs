@@ -8,7 +8,6 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
-use super::options::DEFAULT_EXPIRY;
 use crate::table::{
     once::{
         names::{Purpose, RowName},
@@ -16,6 +15,9 @@ use crate::table::{
     },
     time::duration_of,
 };
+
+/// Default time for which a key outlasts the due time of its job.
+pub(super) const DEFAULT_EXPIRY: Duration = Duration::from_secs(86_400);
 
 /// Metadata entry of a job whose retries a newer version cancels.
 pub(super) const REPLACES_RETRIES_METADATA: &str = "queuey.replace-retries";
@@ -37,7 +39,7 @@ pub(crate) struct JobKey {
     pub(crate) job_id: Uuid,
     /// True if the job's start releases the key.
     pub(crate) ends_at_start: bool,
-    /// The name that the job shares with equal jobs, if it may [yield](super::retries) its retry.
+    /// The name that the job shares with equal jobs, if it may [yield](super::unique::retries) its retry.
     pub(crate) retry: Option<RowName>,
     /// The key's lifetime from the job's start, if the key lapses with an unstarted job.
     pub(super) lifetime: Option<Duration>,
