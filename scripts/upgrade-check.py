@@ -33,13 +33,8 @@ PAGE = "docs/upgrading/v0.3.0.md"
 STEPS: list[Step] = []
 
 # Rustdoc ignores the code of these pages, because it needs the dependencies of `tests/libraries`. The blocks
-# of a page form one module. The adapters for older libraries are left out: this workspace lacks those.
-# The values are the code that precedes the blocks.
-LIBRARY_PAGES = {
-    "docs/recipes/database-adapter.md": "use sqlx08 as sqlx;",
-    "docs/recipes/sentry.md": "",
-    "docs/reference/database-libraries.md": "",
-}
+# of a page form one module.
+LIBRARY_PAGES = ["docs/recipes/record-a-failure.md", "docs/reference/database-libraries.md"]
 
 CHECKOUT = Path(__file__).resolve().parent.parent
 WORK = Path(os.environ.get("CARGO_TARGET_DIR", CHECKOUT / "target")).resolve() / "upgrade-check"
@@ -100,9 +95,9 @@ def manual() -> list[Program]:
             file = page.with_name(f"{page.stem}-{number}.rs")
             file.write_text(with_main(code))
             programs.append(Program(file, "tests/outside", ("--crate-name=rust_out",)))
-    for name, start in LIBRARY_PAGES.items():
+    for name in LIBRARY_PAGES:
         file = (WORK / name).with_suffix(".rs")
-        file.write_text(start + "".join(blocks(WORK / name, "rust,ignore")))
+        file.write_text("".join(blocks(WORK / name, "rust,ignore")))
         programs.append(Program(file, "tests/libraries", AS_LIBRARY))
     return programs
 
