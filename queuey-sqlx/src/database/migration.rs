@@ -297,7 +297,11 @@ impl Scripts {
                 v4: vec![(Version::V4, Schema::sqlite_v4())],
                 v5: Schema::sqlite_v5(),
                 v6: vec![(Version::V6, Schema::sqlite_v6())],
-                v7: vec![(Version::V7, Schema::sqlite_v7())],
+                v7: vec![
+                    (Version::V7Jobs, include_str!("schema/sqlite_7_jobs.sql")),
+                    (Version::V7Once, include_str!("schema/sqlite_7_once.sql")),
+                    (Version::V7, include_str!("schema/sqlite_7_signals.sql")),
+                ],
             },
         }
     }

@@ -141,7 +141,11 @@ impl Schema {
 
     /// Returns the script from version 6 to version 7 for SQLite.
     pub const fn sqlite_v7() -> &'static str {
-        include_str!("sqlite_7.sql")
+        concat!(
+            include_str!("sqlite_7_jobs.sql"),
+            include_str!("sqlite_7_once.sql"),
+            include_str!("sqlite_7_signals.sql")
+        )
     }
 
     /// Returns the script from version 6 to version 7 for MySQL and MariaDB.
