@@ -14,7 +14,7 @@ CHECKOUT = Path(__file__).resolve().parent.parent
 PAGES = Path(os.environ.get("CARGO_TARGET_DIR", CHECKOUT / "target")) / "doc"
 CRATES = ["queuey", "queuey_sqlx"]
 
-# The name of an item in a path or a link, such as `struct.Worker.html`.
+# The name of an item in the path of its page, such as `struct.Worker.html`.
 ITEM = re.compile(r"\b(?:struct|enum|trait|type|fn|constant)\.(\w+)\.html")
 # The declaration of an item, or the signature of a method.
 SIGNATURE = re.compile(r'<pre class="rust item-decl">.*?</pre>|<h4 class="code-header">.*?</h4>', re.DOTALL)
@@ -61,8 +61,9 @@ def words_of_the_manual() -> set[str]:
 
 
 def names_in_signatures(page: Path) -> set[str]:
+    """Reads the text too, because rustdoc links only to the crates that cargo happens to document first."""
     own = FOREIGN.split(page.read_text())[0]
-    return {name for signature in SIGNATURE.findall(own) for name in ITEM.findall(signature)}
+    return set(re.findall(r"\b[A-Z]\w*", " ".join(SIGNATURE.findall(own))))
 
 
 if __name__ == "__main__":
