@@ -30,6 +30,9 @@ const KILL_INTERVAL: Duration = Duration::from_millis(1_500);
 /// Longest time in which no job ends.
 const STALL_TIMEOUT: Duration = Duration::from_secs(100);
 
+/// Longest time for which the senders wait for a job's first run.
+const PATIENCE: Duration = Duration::from_secs(2);
+
 /// The database rounds its times to milliseconds.
 const CLOCK_STEP: Duration = Duration::from_millis(2);
 
@@ -84,6 +87,14 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
         let earliest_deadline = Instant::now() + Duration::from_millis(timeout_ms);
         let id =
             store.enqueue_with(&Task(number, timeout_ms), EnqueueOptions::now().tag(&tag)).await.unwrap();
+        // On a busy machine, all senders would otherwise come before the workers.
+        let enqueued = Instant::now();
+        while !number.is_multiple_of(3)
+            && enqueued.elapsed() < PATIENCE
+            && store.tracker.raw_status(id).await.unwrap().unwrap().runs == 0
+        {
+            sleep(MOMENT * 5).await;
+        }
         let phase = Cell::new(Phase::Open);
         let cancel = async |pause_ms| {
             if number.is_multiple_of(4) {
