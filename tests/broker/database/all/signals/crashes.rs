@@ -25,7 +25,6 @@ use crate::{
 };
 
 const SEED: u64 = 7;
-const KILL_INTERVAL: Duration = Duration::from_millis(1_500);
 
 /// Longest time in which no job ends.
 const STALL_TIMEOUT: Duration = Duration::from_secs(100);
@@ -62,7 +61,7 @@ impl queuey::Signalled for Task {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
     let database = Store::<DB>::shared().await;
-    let jobs = if is_long() { 10_000 } else { 300 };
+    let (jobs, jobs_per_kill) = if is_long() { (10_000, 200) } else { (300, 50) };
     let url = shared_broker();
     let store = queuey_sqlx::Store::<Work, DB>::without_relay(connect(&database.url), rabbit(&url).await);
     let store = store.await.unwrap();
@@ -137,14 +136,14 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
         let (first, second, ()) = tokio::join!(sender(1), sender(2), cancelling);
         (number, Vec::from_iter(first.into_iter().chain(second)))
     };
-    let racing = stream::iter(0..jobs).map(race).buffer_unordered(40).collect::<BTreeMap<_, _>>();
-    let killing = async {
-        for turn in (0..3).cycle() {
-            sleep(KILL_INTERVAL).await;
-            workers[turn] = start();
+    let mut racing = stream::iter(0..jobs).map(race).buffer_unordered(40);
+    let mut receipts = BTreeMap::new();
+    while let Some((number, told)) = racing.next().await {
+        receipts.insert(number, told);
+        if receipts.len().is_multiple_of(jobs_per_kill) {
+            workers[receipts.len() / jobs_per_kill % 3] = start();
         }
-    };
-    let receipts = tokio::select! { receipts = racing => receipts, () = killing => unreachable!() };
+    }
 
     let mut progress = (Instant::now(), usize::MAX);
     while progress.1 > 0 {
