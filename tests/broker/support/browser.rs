@@ -1,7 +1,7 @@
 //! Drives headless Chromium over WebDriver. All calls block, so tests need the multi-threaded runtime.
 
 use std::{
-    fs,
+    env, fs,
     io::{self, BufRead, BufReader},
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
@@ -63,6 +63,12 @@ pub fn dashboard_url(report: &Value) -> String {
     report["url"].as_str().expect("the address").replace("://", &format!("://{login}"))
 }
 
+/// Finds Chromium's build without a user interface, which needs a third of the processor time. Only some systems have it.
+fn headless_shell() -> Option<PathBuf> {
+    let folders = env::var_os("PATH")?;
+    env::split_paths(&folders).map(|folder| folder.join("chromium-headless-shell")).find(|path| path.exists())
+}
+
 /// Starts the driver, and returns it with its port. Returns `None` if it has exited instead.
 fn start_driver() -> Option<(Child, String)> {
     let driver = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn();
@@ -87,7 +93,7 @@ impl Browser {
         // The driver picks a port that is free for IPv6, and exits if that port is taken for IPv4.
         let (driver, port) = (0..10).find_map(|_| start_driver()).expect("the driver finds a free port");
         let session = format!("http://127.0.0.1:{port}/session");
-        let folder = std::env::temp_dir().join(format!("queuey-browser-{}", uuid::Uuid::now_v7()));
+        let folder = env::temp_dir().join(format!("queuey-browser-{}", uuid::Uuid::now_v7()));
         let mut browser = Browser { driver, client: http_client(), session, folder };
         browser.open_session();
         browser
@@ -100,8 +106,12 @@ impl Browser {
         // Chromium refuses to run as root with its sandbox.
         let flags: Vec<&str> =
             FLAGS.into_iter().chain([&*profile]).chain(is_root.then_some("--no-sandbox")).collect();
-        let wanted =
+        let mut wanted =
             json!({ "goog:chromeOptions": { "args": flags }, "goog:loggingPrefs": { "browser": "SEVERE" } });
+        if let Some(shell) = headless_shell() {
+            wanted["browserName"] = json!("chrome-headless-shell");
+            wanted["goog:chromeOptions"]["binary"] = json!(shell);
+        }
         let created =
             self.post("", &json!({ "capabilities": { "alwaysMatch": wanted } })).expect("Chromium starts");
         self.session =
