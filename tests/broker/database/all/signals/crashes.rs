@@ -82,7 +82,8 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
     // Each job has two senders, which may come before its wait, during it, or after its deadline. One job in four is cancelled.
     let race = async |number: usize| {
         let mut random = fastrand::Rng::with_seed(SEED + number as u64);
-        let (timeout_ms, tag) = (random.u64(..600), number.to_string());
+        // The timeouts vary widely, so that some senders are in time on any machine.
+        let (timeout_ms, tag) = (random.u64(..600) << random.u8(..5), number.to_string());
         let earliest_deadline = Instant::now() + Duration::from_millis(timeout_ms);
         let id =
             store.enqueue_with(&Task(number, timeout_ms), EnqueueOptions::now().tag(&tag)).await.unwrap();
