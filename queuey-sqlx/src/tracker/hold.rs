@@ -23,7 +23,10 @@ use crate::{
             verdict::Verdict,
         },
     },
-    table::key_id::{KeyId, Rank},
+    table::{
+        key_id::{KeyId, Rank},
+        time::signed,
+    },
     tracker::{
         Tracker,
         run::Run,
@@ -54,6 +57,7 @@ impl<DB: Database> Tracker<DB> {
             wish: Wish::Place,
             attempt: message.attempt.into(),
             replays: message.replays.into(),
+            enqueued_at: signed(message.enqueued_at_ms),
             imported_at: imported_at(message),
             is_redelivery: false,
             exclusion: None,

@@ -35,7 +35,12 @@ use crate::{
             verdict::StartVerdict,
         },
     },
-    table::{cursors::RunId, jobs, jobs::plain::DeclaredNames, time::NEVER},
+    table::{
+        cursors::RunId,
+        jobs,
+        jobs::plain::DeclaredNames,
+        time::{NEVER, signed},
+    },
     tracker::{Tracker, run::Run},
 };
 
@@ -104,6 +109,7 @@ impl<DB: Database> Starter<'_, DB> {
             wish: if self.tracking.lacks_permit() { Wish::Hold } else { Wish::Run },
             attempt: self.ctx.attempt.into(),
             replays: self.ctx.replays.into(),
+            enqueued_at: signed(job.enqueued_at_ms),
             imported_at: read_envelope(self.ctx, imported_at).flatten(),
             is_redelivery: self.ctx.redeliveries > 0 || is_exclusive && self.tracking.is_redelivery(),
             exclusion: if is_exclusive { Some(NEVER) } else { self.tracking.exclusion().map(millis) },

@@ -1,4 +1,4 @@
--- Adds the queue set of a row, and three facts about signals, without rewriting a table. Safe to repeat, and beside running programs.
+-- Adds the queue set of a row, and four facts about signals, without rewriting a table. Safe to repeat, and beside running programs.
 do $migration$
 declare
     former_timeout text := current_setting('lock_timeout');

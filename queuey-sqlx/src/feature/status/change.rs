@@ -61,6 +61,8 @@ pub(crate) struct Start {
     pub(crate) wish: Wish,
     pub(crate) attempt: i64,
     pub(crate) replays: i64,
+    /// Time of the message's enqueue, by its producer's clock.
+    pub(crate) enqueued_at: i64,
     /// Time at which the job was imported, by the operator's clock, if it was.
     pub(crate) imported_at: Option<i64>,
     /// True if the job's earlier delivery is lost. This one then replaces its run.

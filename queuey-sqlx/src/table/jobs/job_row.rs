@@ -59,7 +59,9 @@ pub(crate) struct JobRow {
     pub(crate) newest_import: Option<i64>,
     /// True if the job's group is known to be cancelled.
     pub(crate) is_cancelling: bool,
-    /// Number of the run during which a job with signals was cancelled, if it was.
+    /// Enqueue time up to which the messages of a job with signals are cancelled, by the producers' clocks, if any is.
+    pub(crate) cancelled_up_to: Option<i64>,
+    /// Number of the last run of such a message, if one has run during its cancellation or after it.
     pub(crate) cancelled_run: Option<i64>,
     pub(crate) timing: Timing,
     pub(crate) progress: Option<Fraction>,
@@ -135,6 +137,7 @@ record! {
         job_id: Option<Uuid>,
         queue_set: String,
         takes_signals: i64,
+        cancelled_up_to: i64,
         cancelled_run: i64,
     }
 }
@@ -237,6 +240,7 @@ impl Record for JobRow {
             queue: stored.queue,
             queue_set: stored.queue_set,
             takes_signals: stored.takes_signals != 0,
+            cancelled_up_to: (stored.cancelled_up_to > 0).then_some(stored.cancelled_up_to),
             cancelled_run: (stored.cancelled_run > 0).then_some(stored.cancelled_run),
             limit: stored.limit_id,
             state: stored.state,
@@ -293,6 +297,7 @@ impl JobRow {
             started_at: self.started_at.unwrap_or(0),
             queue_set: &self.queue_set,
             takes_signals: i64::from(self.takes_signals),
+            cancelled_up_to: self.cancelled_up_to.unwrap_or(0),
             cancelled_run: self.cancelled_run.unwrap_or(0),
         }
     }

@@ -78,7 +78,7 @@ pub(crate) async fn commit(
 impl PlainChange {
     fn condition(self) -> &'static str {
         match self {
-            PlainChange::Start { .. } => "state in ('waiting', 'retrying')",
+            PlainChange::Start { .. } => "state in ('waiting', 'retrying') and cancelled_up_to = 0",
             PlainChange::Succeed => "state = 'running'",
         }
     }

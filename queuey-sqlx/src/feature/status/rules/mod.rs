@@ -182,6 +182,10 @@ impl JobRow {
                 self.timing = Timing::LeaseEnd(self.now + start.lease);
                 self.started_at = Some(self.now);
                 self.run += 1;
+                // The worker has yet to read the cancellation, which the senders of signals must go on seeing.
+                if start.replays == 0 && Some(start.enqueued_at) <= self.cancelled_up_to {
+                    self.cancelled_run = Some(self.run);
+                }
                 self.attempt = start.attempt;
                 self.replays = Replays::Count(start.replays);
                 StartVerdict::Run(RunId { row: self.id, number: self.run })
@@ -325,6 +329,10 @@ impl JobRow {
         let is_replay = self.replays != Replays::Count(0) && cause != Cause::Group;
         if is_replay && signed(at_ms) <= self.updated_at {
             return;
+        }
+        if self.takes_signals {
+            let newest = if let Cause::Tag { enqueued_at_ms } = cause { enqueued_at_ms } else { at_ms };
+            self.cancelled_up_to = self.cancelled_up_to.max(Some(signed(newest.min(at_ms))));
         }
         if self.has_lease() {
             // The worker ends the job. The senders of signals must know that before, and also if that worker has crashed.

@@ -35,6 +35,7 @@ fn waiting() -> JobRow {
 
 fn start(replays: i64, is_redelivery: bool) -> Change {
     Change::Start(Start {
+        enqueued_at: 1,
         imported_at: None,
         wish: crate::feature::status::change::Wish::Run,
         attempt: 1,
@@ -306,6 +307,7 @@ fn a_cancelled_group_never_succeeds_and_a_late_group_still_can() {
 #[test]
 fn an_excluded_redelivery_takes_over_only_from_a_silent_run() {
     let redelivery = Change::Start(Start {
+        enqueued_at: 1,
         imported_at: None,
         wish: crate::feature::status::change::Wish::Run,
         attempt: 1,
@@ -319,4 +321,32 @@ fn an_excluded_redelivery_takes_over_only_from_a_silent_run() {
     row.apply_at(&Change::Renew { by: run(1), lease: LEASE }, 4);
     assert_eq!(row.apply_at(&redelivery, 8), Some(Verdict::Start(StartVerdict::Busy)));
     assert!(matches!(row.apply_at(&redelivery, 9), Some(Verdict::Start(StartVerdict::Run(_)))));
+}
+
+#[test]
+fn a_run_that_starts_after_the_cancellation_of_its_message_counts_as_cancelled() {
+    let tag = Cause::Tag { enqueued_at_ms: 1 };
+    // The worker has yet to read the cancellation. A later enqueue and a replay are not cancelled.
+    for (cause, was_running, enqueued_at, replays, is_cancelled) in [
+        (tag, false, 1, 0, true),
+        (tag, true, 1, 0, true),
+        (Cause::Id, true, 1, 0, true),
+        (tag, false, 2, 0, false),
+        (tag, true, 2, 0, false),
+        (Cause::Id, false, 1, 1, false),
+    ] {
+        let mut row = JobRow { takes_signals: true, ..waiting() };
+        if was_running {
+            row.apply(&start(0, false), RETENTION);
+        }
+        row.apply(&Change::Cancel(cause, 5), RETENTION);
+        let Change::Start(late) = start(replays, true) else { unreachable!() };
+        row.apply(&Change::Start(Start { enqueued_at, ..late }), RETENTION);
+        let found = (row.state, row.cancelled_run == Some(row.run));
+        assert_eq!(
+            found,
+            (JobState::Running, is_cancelled),
+            "{cause:?} {was_running} {enqueued_at} {replays}"
+        );
+    }
 }

@@ -158,6 +158,7 @@ pub(crate) async fn check_migrated(store: &Store<DB>) {
         ("leaders", "relay"),
         ("limits", "paused_until"),
         ("signals", "by_operator"),
+        ("jobs", "cancelled_up_to"),
         ("jobs", "cancelled_run"),
         ("once", "queue_set"),
     ];
