@@ -22,7 +22,7 @@ use crate::{
             changes::{Reach, Terms, apply_changes},
         },
     },
-    table::{groups::FollowUp, once::unique_keys, outbox, outbox::selection::Selection, tags},
+    table::{groups::FollowUp, once::unique_keys, outbox, outbox::selection::Selection, tags, time::signed},
 };
 
 /// A job, with its row if it is in the outbox.
@@ -123,6 +123,7 @@ pub(crate) fn end_of(job: &Envelope) -> Change {
         state: JobState::Cancelled,
         attempt: job.attempt.saturating_sub(1).into(),
         replays: job.replays.into(),
+        enqueued_at: signed(job.enqueued_at_ms),
         imported_at: imported_at(job),
         reason: "an operator has removed the job".to_owned(),
     })

@@ -21,7 +21,7 @@ use crate::{
             request::StatusRequest,
         },
     },
-    table::jobs::job_row::Success,
+    table::{jobs::job_row::Success, time::signed},
     tracker::{progress::Progress, run::Run},
 };
 
@@ -43,6 +43,7 @@ pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Opti
             state,
             attempt,
             replays,
+            enqueued_at: signed(job.enqueued_at_ms),
             imported_at: imported_at(job),
             reason: (*reason).to_owned(),
         })

@@ -91,6 +91,8 @@ pub(crate) struct Ending {
     pub(crate) state: JobState,
     pub(crate) attempt: i64,
     pub(crate) replays: i64,
+    /// See [`Start::enqueued_at`].
+    pub(crate) enqueued_at: i64,
     /// See [`Start::imported_at`].
     pub(crate) imported_at: Option<i64>,
     pub(crate) reason: String,

@@ -285,6 +285,9 @@ impl JobRow {
             _ => {}
         }
         self.take_progress(ending.by.as_ref());
+        if cancels {
+            self.note_cancelled_message(ending.enqueued_at);
+        }
         self.state = ending.state;
         self.replays = replays;
         self.timing = Timing::None;
@@ -330,10 +333,9 @@ impl JobRow {
         if is_replay && signed(at_ms) <= self.updated_at {
             return;
         }
-        if self.takes_signals {
-            let newest = if let Cause::Tag { enqueued_at_ms } = cause { enqueued_at_ms } else { at_ms };
-            self.cancelled_up_to = self.cancelled_up_to.max(Some(signed(newest.min(at_ms))));
-        }
+        let newest =
+            if let Cause::Tag { enqueued_at_ms } = cause { enqueued_at_ms.min(at_ms) } else { at_ms };
+        self.note_cancelled_message(signed(newest));
         if self.has_lease() {
             // The worker ends the job. The senders of signals must know that before, and also if that worker has crashed.
             self.cancelled_run = self.takes_signals.then_some(self.run);
@@ -342,6 +344,13 @@ impl JobRow {
         self.cancel();
         if is_replay || matches!(cause, Cause::Tag { .. }) {
             self.replays = Replays::Provisional;
+        }
+    }
+
+    /// Records that the message of this enqueue is cancelled, and so is each duplicate of it.
+    fn note_cancelled_message(&mut self, enqueued_at: i64) {
+        if self.takes_signals {
+            self.cancelled_up_to = self.cancelled_up_to.max(Some(enqueued_at));
         }
     }
 

@@ -58,6 +58,7 @@ fn end(by: Option<Reporter>, state: JobState) -> Change {
             Change::Succeed { by, success: Success { answer: Some(Json(text)), ..Success::default() } }
         }
         _ => Change::End(Ending {
+            enqueued_at: 1,
             imported_at: None,
             by,
             is_redelivery: true,
@@ -72,6 +73,7 @@ fn end(by: Option<Reporter>, state: JobState) -> Change {
 
 fn cancelled(by: Option<Reporter>, is_provisional: bool) -> Change {
     Change::End(Ending {
+        enqueued_at: 1,
         imported_at: None,
         by,
         is_redelivery: false,
@@ -325,28 +327,27 @@ fn an_excluded_redelivery_takes_over_only_from_a_silent_run() {
 
 #[test]
 fn a_run_that_starts_after_the_cancellation_of_its_message_counts_as_cancelled() {
-    let tag = Cause::Tag { enqueued_at_ms: 1 };
+    let by_tag = Change::Cancel(Cause::Tag { enqueued_at_ms: 1 }, 5);
+    let (by_id, by_worker) = (Change::Cancel(Cause::Id, 5), cancelled(None, true));
     // The worker has yet to read the cancellation. A later enqueue and a replay are not cancelled.
-    for (cause, was_running, enqueued_at, replays, is_cancelled) in [
-        (tag, false, 1, 0, true),
-        (tag, true, 1, 0, true),
-        (Cause::Id, true, 1, 0, true),
-        (tag, false, 2, 0, false),
-        (tag, true, 2, 0, false),
-        (Cause::Id, false, 1, 1, false),
+    for (cancellation, was_running, enqueued_at, replays, is_cancelled) in [
+        (&by_tag, false, 1, 0, true),
+        (&by_tag, true, 1, 0, true),
+        (&by_id, true, 1, 0, true),
+        (&by_worker, false, 1, 0, true),
+        (&by_tag, false, 2, 0, false),
+        (&by_tag, true, 2, 0, false),
+        (&by_id, false, 1, 1, false),
+        (&by_worker, false, 2, 0, false),
     ] {
         let mut row = JobRow { takes_signals: true, ..waiting() };
         if was_running {
             row.apply(&start(0, false), RETENTION);
         }
-        row.apply(&Change::Cancel(cause, 5), RETENTION);
+        row.apply(cancellation, RETENTION);
         let Change::Start(late) = start(replays, true) else { unreachable!() };
         row.apply(&Change::Start(Start { enqueued_at, ..late }), RETENTION);
         let found = (row.state, row.cancelled_run == Some(row.run));
-        assert_eq!(
-            found,
-            (JobState::Running, is_cancelled),
-            "{cause:?} {was_running} {enqueued_at} {replays}"
-        );
+        assert_eq!(found, (JobState::Running, is_cancelled), "{cancellation:?} {enqueued_at} {replays}");
     }
 }

@@ -11,7 +11,7 @@ use std::{
 
 use futures_util::{StreamExt, stream};
 use queuey::{prelude::*, queue_settings::SignalType};
-use queuey_broker_tests::{Admin, eventually, is_long, shared_broker};
+use queuey_broker_tests::{Admin, captured_at, eventually, is_long, shared_broker};
 use queuey_sqlx::{Relay, SignalReceipt, Signals, Tracker};
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -79,6 +79,7 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
     store.enqueue(&Task(jobs, 0)).await.unwrap();
     eventually("a worker runs", async || !outcomes(&path).is_empty()).await;
 
+    let (log, _guard) = captured_at("off,queuey_core::producer::cancel=warn");
     // Each job has two senders, which may come before its wait, during it, or after its deadline. One job in four is cancelled.
     let race = async |number: usize| {
         let mut random = fastrand::Rng::with_seed(SEED + number as u64);
@@ -100,9 +101,13 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
             if number.is_multiple_of(4) {
                 sleep(Duration::from_millis(pause_ms)).await;
                 phase.set(Phase::Cancelling);
+                let warnings = log.text();
                 if number.is_multiple_of(8) { store.cancel(id).await } else { store.cancel_tag(&tag).await }
                     .unwrap();
-                phase.set(Phase::Cancelled);
+                // After a warning that the database has failed, it is the workers that record the cancellation.
+                if log.text() == warnings {
+                    phase.set(Phase::Cancelled);
+                }
             }
         };
         let send = async |value: u8, pause_ms, open_ms, commits| {
@@ -166,7 +171,7 @@ async fn each_job_has_the_one_outcome_that_its_senders_were_told() {
         }
         receipts.iter().for_each(|(_, receipt)| *kinds.entry(format!("{receipt:?}")).or_default() += 1);
     }
-    println!("{kinds:?}");
+    println!("{kinds:?}\n{}", log.text());
     assert!(kinds.len() > 2, "{kinds:?}");
     assert_eq!(database.count("queuey_jobs where attempt > 1").await, 0);
     fs::remove_file(&path).unwrap();
