@@ -19,7 +19,7 @@ const TRUE_DETAILS: [&str; 5] =
 #[test]
 fn a_fleet_without_faults_is_quiet() {
     let mut noise = BTreeMap::<_, Vec<_>>::new();
-    for seed in chosen_seeds().unwrap_or(0..if is_long() { 400 } else { 40 }) {
+    for seed in chosen_seeds().unwrap_or(0..if is_long() { 400 } else { 15 }) {
         for line in noise_of(without_faults(Application::generate(seed).scenario)) {
             let seeds = noise.entry(line).or_default();
             seeds.push(seed);

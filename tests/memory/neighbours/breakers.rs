@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use queuey::{Error, FnBatchHandler, error_details::BuildError, job_handling::Breaker, ops::Fleet};
 use queuey_core::control::QueueReport;
 use queuey_ops::{Severity, examine_all};
-use queuey_tests::captured;
+use queuey_tests::{captured, is_long};
 use tokio::time::{Instant, sleep};
 
 use super::*;
@@ -139,6 +139,11 @@ impl Site {
     }
 }
 
+/// Returns the minutes of an outage.
+fn outage() -> u32 {
+    if is_long() { 30 } else { 10 }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_service_that_hangs_holds_up_no_other_type_and_its_backlog_follows_its_recovery() {
     let (log, _guard) = captured();
@@ -147,9 +152,10 @@ async fn a_service_that_hangs_holds_up_no_other_type_and_its_backlog_follows_its
     let began = Instant::now();
     site.run_with(Fault::Hangs, MINUTE).await;
     assert!(details(&site.worker).contains("its breaker is open"), "{}", details(&site.worker));
-    site.run_with(Fault::Hangs, 29 * MINUTE).await;
+    site.run_with(Fault::Hangs, (outage() - 1) * MINUTE).await;
     let [behind, failing] = &site.findings().await[..] else { panic!("{:?}", site.findings().await) };
-    assert!(behind.contains("its jobs wait 29m") && behind.contains("breaker of `sync`"), "{behind}");
+    let wait = format!("its jobs wait {}m", outage() - 1);
+    assert!(behind.contains(&wait) && behind.contains("breaker of `sync`"), "{behind}");
     assert!(failing.contains("`sync`") && failing.contains("breaker is open"), "{failing}");
 
     *site.world.fault.lock().unwrap() = Fault::None;
@@ -158,7 +164,7 @@ async fn a_service_that_hangs_holds_up_no_other_type_and_its_backlog_follows_its
     assert!(site.worker.stats().succeeded > before + 100);
     sleep(10 * MINUTE).await;
     let stats = site.worker.stats();
-    assert_eq!((stats.succeeded, stats.dead_total()), (2 * 31 * 60, 0));
+    assert_eq!((stats.succeeded, stats.dead_total()), (u64::from(2 * (outage() + 1) * 60), 0));
     let longest =
         |from| noted(&site.world.mails).into_iter().filter(|(at, _)| *at >= from).map(|(_, wait)| wait).max();
     assert!(
@@ -176,14 +182,14 @@ async fn a_service_that_hangs_holds_up_no_other_type_and_its_backlog_follows_its
 #[tokio::test(start_paused = true)]
 async fn a_service_that_refuses_gets_few_calls_and_an_operator_can_close_its_breaker() {
     let site = Site::start().await;
-    site.run_with(Fault::Refuses, 30 * MINUTE).await;
-    let calls = noted(&site.world.calls).len();
-    assert!((40..=200).contains(&calls), "{calls}");
+    site.run_with(Fault::Refuses, outage() * MINUTE).await;
+    let (calls, seconds) = (noted(&site.world.calls).len() as u64, u64::from(outage()) * 60);
+    assert!((seconds / 45..=seconds / 9).contains(&calls), "{calls}");
     *site.world.fault.lock().unwrap() = Fault::None;
     sleep(2 * MINUTE).await;
-    assert!(site.worker.stats().succeeded > 30 * 60 + 100);
+    assert!(site.worker.stats().succeeded > seconds + 100);
     sleep(MINUTE).await;
-    assert_eq!(site.worker.stats().succeeded, 2 * 30 * 60);
+    assert_eq!(site.worker.stats().succeeded, 2 * seconds);
 
     site.run_with(Fault::Refuses, 2 * MINUTE).await;
     *site.world.fault.lock().unwrap() = Fault::None;

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use queuey::{MemoryBackend, prelude::*};
-use queuey_tests::{Hooked, Running, Starts, is_long, queue_set, shared_rate};
+use queuey_tests::{Hooked, Running, Starts, queue_set, shared_rate};
 use tokio::time::sleep;
 
 use crate::fixtures::unreliable_protocols::{Link, Unreliable};
@@ -211,12 +211,9 @@ async fn a_job_rate_on_shards_and_a_shared_rate_of_batches_are_refused() {
     assert!(error.to_string().contains("has a batch handler"), "{error}");
 }
 
-mod extra {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_changing_fleet_keeps_to_5000_per_second() {
-        limited!(|queue| shared_rate(queue, "5000/s").prefetch(50));
-        check_changing_fleet::<Call>(5_000, if is_long() { 96 } else { 40 }).await;
-    }
+#[tokio::test(start_paused = true)]
+#[ignore = "long: scripts/test --all"]
+async fn a_changing_fleet_keeps_to_5000_per_second() {
+    limited!(|queue| shared_rate(queue, "5000/s").prefetch(50));
+    check_changing_fleet::<Call>(5_000, 96).await;
 }
